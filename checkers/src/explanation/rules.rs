@@ -186,8 +186,7 @@ const RULES: &[(&str, &str)] = &[
     ("AC3", "A transaction may commit only if every participant voted yes before."),
     ("AC4", "A transaction must commit if every participant voted yes and nothing failed."),
     ("AC5", "Every participant must decide once all faults are repaired."),
-    ("NB", "Once a participant has pre-committed, none may abort."),
-    ("forgotten prepare", "A participant must never lose its vote."),
+    ("NB", "A running participant must decide also while other nodes are down or cut off."),
     ("duplicate effect", "A transaction must take effect only once."),
     // Nodes.
     (

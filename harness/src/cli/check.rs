@@ -132,13 +132,20 @@ fn check_one(args: &CheckArgs, mapping: &Mapping, path: &Path) -> Result<Exit, F
     match (&args.model, &args.workload, &args.expect, &test) {
         (None, Some(workload), expect, _) => {
             let recorded = test.as_ref().map_or_else(CheckSpec::for_plain_history, CheckSpec::of);
-            let spec = CheckSpec { workload: workload.clone(), expect: expect.clone(), ..recorded };
+            let owes_nonblocking = recorded.owes_nonblocking || expect.is_some();
+            let spec = CheckSpec {
+                workload: workload.clone(),
+                expect: expect.clone(),
+                owes_nonblocking,
+                ..recorded
+            };
             check_run(args, mapping, &source, test.as_ref(), &spec)
         }
         (None, None, None, Some(test)) => check_run(args, mapping, &source, Some(test), &CheckSpec::of(test)),
         // `--expect` names a level of the run's workload, or else of the model guessed from the operations.
         (None, None, Some(level), Some(test)) => {
-            let spec = CheckSpec { expect: Some(level.clone()), ..CheckSpec::of(test) };
+            let spec =
+                CheckSpec { expect: Some(level.clone()), owes_nonblocking: true, ..CheckSpec::of(test) };
             match spec.workload() {
                 Ok(_) => check_run(args, mapping, &source, Some(test), &spec),
                 Err(error) => check_history(args, mapping, &source).map_err(|_| Failure::usage(error)),

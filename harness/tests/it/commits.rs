@@ -109,6 +109,50 @@ fn other_protocols_do_not_block_while_a_coordinator_is_down() {
 }
 
 #[test]
+fn only_two_phase_commit_blocks_and_a_run_without_a_failed_coordinator_does_not_test_that() {
+    let project = Project::empty();
+    for seconds in [8, 40] {
+        let steps =
+            "nodes 3\npackets:delay=20ms:all\nn1: txn write x; write y; write z &\nwait 30ms\nkill:n1";
+        let end = "repair\nn1: txn read x; read y; read z -> ok";
+        project.write(&format!("{seconds}.scenario"), &format!("{steps}\nwait {seconds}s\n{end}\n"));
+    }
+    for (protocol, options, code, summary) in [
+        ("two-phase", "--scenario 40.scenario", 1, "2 × NB"),
+        ("two-phase", "--scenario 8.scenario", 2, "last more than 30 s"),
+        ("three-phase", "--scenario 40.scenario", 0, "without their coordinator"),
+        ("paxos-commit", "--scenario 40.scenario", 0, "without their coordinator"),
+        ("paxos-commit", "--nemesis none --time-limit 1s", 2, "blocking is not tested"),
+    ] {
+        let test =
+            format!("test {protocol} --on sim --seed 1 -w commit --expect atomic-nonblocking {options}");
+        project.expect(code, &test);
+        let report = &project.reports()["atomicity"];
+        assert!(report["summary"].to_string().contains(summary), "{test}: {report}");
+        project.expect(code, "check store/latest");
+    }
+
+    // The user has not asked for this level.
+    project.expect(0, "test paxos-commit --on sim --seed 1 --nemesis none --time-limit 1s");
+    assert!(project.read("store/latest/verdict.json").contains("\"blocking\""));
+}
+
+/// Outages are long enough to count as blocking.
+#[test]
+#[ignore = "soak: needs many long faults"]
+fn soak_nonblocking_protocols_are_not_blamed_for_long_outages() {
+    for (protocol, faults) in
+        [("three-phase", "kill,crash"), ("paxos-commit", "partition,kill,crash,pause,packets,clock,disk")]
+    {
+        each_seed(1..=30, |seed| {
+            let test = commits(protocol, seed).nemesis(faults).seconds(600).interval_ms(40_000).rate(100.0);
+            let (report, _) = check_atomicity(test)?;
+            if report.verdict == Verdict::Valid { Ok(()) } else { Err(format!("{protocol}: {report:?}")) }
+        });
+    }
+}
+
+#[test]
 #[ignore = "soak: searches for a seed with which both sides decide"]
 fn soak_three_phase_commit_loses_atomicity_in_a_partition() {
     let test = |seed| commits("three-phase", seed).nemesis("partition").interval_ms(3_000);

@@ -59,11 +59,37 @@ fn mistakes_in_two_phase_commit_are_named_with_their_transaction() {
 
 #[test]
 #[ignore = "real: needs ptrace, namespaces and Python"]
+fn presumed_decisions_pruned_records_and_slow_recovery_are_valid() {
+    for (old, new) in [
+        ("list(records)", "[r for r in records if r['step'] not in ('committed', 'aborted')]"),
+        ("list(records)", "records[-20:]"),
+        ("QUERY_INTERVAL = 0.2", "QUERY_INTERVAL = 45"),
+    ] {
+        let project = two_phase_commit();
+        project.replace("twopc.py", old, new);
+        project.expect(0, &format!("{COMMIT} --nemesis partition,crash --seed 1"));
+    }
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn the_scenario_of_the_guide_shows_that_a_server_blocks() {
+    let project = two_phase_commit();
+    let guide = include_str!("../../../docs/guides/own-commit.md");
+    let (_, rest) = guide.split_once("```text\n").expect("the guide has a scenario");
+    project.write("down.scenario", rest.split("```").next().unwrap_or_default());
+    project
+        .expect(1, "test twopc.toml --on sim --seed 1 --expect atomic-nonblocking --scenario down.scenario");
+    assert!(explanation(&project, "atomicity", "NB").contains("n2 voted yes"));
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
 fn wrong_records_of_a_sound_system_give_no_verdict() {
     for (ledger, reason) in [
-        ("[]", "do not show both"),
-        ("[] if options.name == 'n2' else records", "the records of n2 do not show both"),
-        ("[r for r in records if r['step'] != 'voted_yes']", "do not show both"),
+        ("[]", "a record `began`"),
+        ("[] if options.name == 'n2' else records", "the records of n2 have no `voted_yes`"),
+        ("[r for r in records if r['step'] != 'voted_yes']", "have no `voted_yes`"),
         ("[r for r in records if isinstance(r['step'], str)]", "a record `began`"),
         ("[{**r, 'txn': int(r['id'][:8], 16)} for r in records]", "which no client sent"),
         ("[{**r, 'step': 'done'} for r in records]", "no valid `step`"),

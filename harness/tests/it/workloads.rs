@@ -136,7 +136,9 @@ fn each_workload_is_valid_on_the_store_and_reads_every_key_at_the_end() {
             let history = run(entry, behaviour, seconds, seed);
             let again = run(entry, behaviour, seconds, seed);
             assert_eq!(history.digest(), again.digest(), "{}, seed {seed}", entry.name);
-            let workload = entry.workload(&Settings::default(), None, Rng::new(0)).expect("it fits");
+            // Without faults, nothing shows whether a commit protocol blocks.
+            let level = (entry.name == "commit").then_some("atomic");
+            let workload = entry.workload(&Settings::default(), level, Rng::new(0)).expect("it fits");
             let checkers: Vec<_> = workload.checkers.iter().map(AsRef::as_ref).collect();
             let reports = check_all(&checkers, &history, &Budget::default());
             for report in &reports {

@@ -68,26 +68,8 @@ impl Reporter<'_> {
         // A node may join the logs of its coordinator and its participant, or read the records from a table.
         // So a decision before a vote means nothing.
         records.sort_by_key(|record| record.step != Step::VotedYes);
-        // `more` marks a log that may be incomplete, so that the checker concludes nothing from its end.
-        let more = !self.shows_commit(&records);
         let records = records.into_iter().skip(usize::try_from(after).unwrap_or(usize::MAX)).collect();
-        Ok(LogPage { node: self.node, records, more })
-    }
-
-    /// Returns whether the node has reported each kind of record that a commit needs. If it has not, it may
-    /// never report that kind, and a missing record is no evidence against it.
-    fn shows_commit(self, records: &[Record]) -> bool {
-        let mut coordinates = false;
-        let mut participates = false;
-        for record in records {
-            if let Step::Began(participants) = &record.step {
-                coordinates = true;
-                participates |= participants.contains(&self.node);
-            }
-        }
-        let has_vote = records.iter().any(|record| record.step == Step::VotedYes);
-        let has_commit = records.iter().any(|record| record.step == Step::Committed);
-        has_commit && (has_vote || (coordinates && !participates))
+        Ok(LogPage { node: self.node, records, more: false })
     }
 
     /// Reads a record; `None` if its transaction writes nothing.
@@ -184,21 +166,6 @@ mod tests {
         let page = page(&[BEGAN, COMMITTED, r#"{"txn": null, "step": "aborted"}"#, VOTED]);
         let steps: Vec<Step> = page.records.into_iter().map(|record| record.step).collect();
         assert_eq!(steps, [Step::VotedYes, Step::Began(vec![NodeId(1), NodeId(2)]), Step::Committed]);
-    }
-
-    #[test]
-    fn a_log_is_complete_only_if_it_shows_each_step_of_a_commit() {
-        let of_others = r#"{"txn": 7, "step": {"began": ["n2", "http://n3:80"]}}"#;
-        for (records, is_complete) in [
-            (&[][..], false),
-            (&[VOTED], false),
-            (&[COMMITTED], false),
-            (&[BEGAN, COMMITTED], false),
-            (&[of_others, COMMITTED], true),
-            (&[VOTED, COMMITTED], true),
-        ] {
-            assert_eq!(!page(records).more, is_complete, "{records:?}");
-        }
     }
 
     #[test]

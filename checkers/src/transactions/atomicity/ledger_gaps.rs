@@ -1,25 +1,25 @@
-//! Finds the reasons why the ledgers that clients have read allow no verdict.
+//! Finds the reasons why the records of the nodes allow no verdict.
 //!
 //! The author of a system writes the code that returns its records. A mistake in that code must not look like
 //! a violation, and too few records must not look like a pass.
 
-use super::{Attempt, AttemptId, NodeLogs, Step};
+use super::Step;
+use super::logs::Logs;
+use crate::explanation::hints;
 use history::wording::listed;
-use history::{Call, History, NodeId, Outcome, Reply};
+use history::{Call, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 const WITHOUT_RECORDS: &str = "a system without records can be checked with --expect all-or-nothing";
 const NAMING: &str = "`txn` must be a value that the transaction writes, and not an id of the system";
 
 /// Returns why the records cannot be matched with the transactions of the clients, if that is so.
-pub(super) fn misnamed_transaction(
-    logs: &NodeLogs<'_>,
-    attempts: &BTreeMap<AttemptId, Attempt<'_>>,
-) -> Option<String> {
+pub(super) fn misnamed_transaction(logs: &Logs<'_>) -> Option<String> {
     // Records from a file may belong to a history that lacks some clients.
-    logs.read_at.as_ref()?;
-    for ((txn, _), attempt) in attempts {
-        if !logs.txn_ids.contains_key(txn) {
+    logs.read_nodes.as_ref()?;
+    for attempt in logs.attempts.values() {
+        let txn = attempt.txn;
+        if attempt.op.is_none() {
             let node = attempt.steps.first()?.node;
             return Some(format!("{node} has a record of transaction {txn}, which no client sent; {NAMING}"));
         }
@@ -37,52 +37,54 @@ pub(super) fn misnamed_transaction(
     None
 }
 
-/// Returns what the ledgers lack for a pass. `unread` are the participants without a complete ledger.
-pub(super) fn first_gap(
-    logs: &NodeLogs<'_>,
-    attempts: &BTreeMap<AttemptId, Attempt<'_>>,
-    unread: &BTreeSet<NodeId>,
-    history: &History,
-) -> Option<String> {
-    logs.read_at.as_ref()?;
+/// Returns what the records lack for a pass.
+pub(super) fn first_gap(logs: &Logs<'_>) -> Option<String> {
+    let committed = logs.attempts.values().filter(|attempt| attempt.is_committed());
+    let participants: BTreeSet<NodeId> =
+        committed.clone().flat_map(|attempt| attempt.participants.iter().copied()).collect();
+    if let Some(why) = unread_ledger(logs, participants.is_empty()) {
+        return Some(why);
+    }
+
+    let has_acknowledged =
+        logs.history.ops().any(|op| op.outcome.is_ok() && super::txn_id(op.call).is_some());
+    if logs.read_nodes.is_some() && has_acknowledged && participants.is_empty() {
+        return Some(format!(
+            "no committed transaction has a record `began` with its participants; return at least the records \
+             of the latest transactions; {WITHOUT_RECORDS}"
+        ));
+    }
+    if committed.count() == 0 {
+        return Some(hints::too_little("no transaction was seen to commit"));
+    }
+
+    let votes = logs.records.iter().filter(|record| record.step == Step::VotedYes);
+    let voters: BTreeSet<NodeId> = votes.map(|vote| vote.node).collect();
+    let silent = participants.difference(&voters).next()?;
+    Some(format!(
+        "the records of {silent} have no `voted_yes` at all, although it took part in a commit; return at least \
+         the records of the latest transactions; {WITHOUT_RECORDS}"
+    ))
+}
+
+/// Returns why the ledger of a participant is not known to its end. If no record names the participants of a
+/// commit, `any_node` may be one.
+fn unread_ledger(logs: &Logs<'_>, any_node: bool) -> Option<String> {
     let mut last_outcomes = BTreeMap::new();
-    for op in history.ops().filter(|op| matches!(op.call, Call::Ledger { .. })) {
+    for op in logs.history.ops().filter(|op| matches!(op.call, Call::Ledger { .. })) {
         last_outcomes.insert(op.node, op.outcome);
     }
-
-    let mut committed = attempts.values().filter(|attempt| !attempt.nodes(&Step::Committed).is_empty());
-    let has_commit = committed.clone().next().is_some();
-    let has_participants = committed.any(|attempt| !attempt.participants.is_empty());
-    let has_acknowledged = history.ops().any(|op| op.outcome.is_ok() && super::txn_id(op.call).is_some());
-
-    // Without a record `began`, any node may be a participant.
-    for (node, outcome) in last_outcomes {
-        if has_participants && !unread.contains(&node) {
-            continue;
-        }
-        match outcome {
-            // A driver sets `more` until the node's records show a whole commit, even if it has no others.
-            Outcome::Ok(Reply::Ledger(page)) if page.more && page.records.is_empty() && has_acknowledged => {
-                return Some(format!(
-                    "the records of {node} do not show both `voted_yes` and `committed`, so they may be \
-                     incomplete; return all records of the run, also after a restart; {WITHOUT_RECORDS}"
-                ));
-            }
-            Outcome::Ok(_) => {}
-            _ => {
-                return Some(format!(
-                    "the records of {node} could not be read ({outcome}); {WITHOUT_RECORDS}"
-                ));
-            }
-        }
+    let mut needed: BTreeSet<NodeId> =
+        logs.attempts.values().flat_map(|attempt| attempt.participants.iter().copied()).collect();
+    if any_node {
+        needed.extend(last_outcomes.keys());
     }
 
-    if has_commit && !has_participants {
-        return Some(
-            "no committed transaction has a record `began` with its participants, so its votes cannot be \
-             checked; let the coordinator return that record"
-                .to_owned(),
-        );
-    }
-    None
+    let node = needed.into_iter().find(|node| !logs.is_read(*node))?;
+    Some(match last_outcomes.get(&node) {
+        Some(outcome) if !outcome.is_ok() => {
+            format!("the records of {node} could not be read ({outcome}); {WITHOUT_RECORDS}")
+        }
+        _ => hints::ends_early(format!("the transaction log of {node} was not read to its end")),
+    })
 }

@@ -1,7 +1,6 @@
 use super::*;
-use crate::Verdict;
-use crate::testing::{anomaly_names, events_of, fault_events, installed, script::script, spaced};
-use history::{DiskFault, Fault, Injection, Phase};
+use crate::testing::{anomaly_names, at_millis, events_of, fault_events, installed, script::script, spaced};
+use history::{DiskFault, Fault, Injection, NodeId, Outcome, Phase, Reply};
 
 /// Parses `1:began(2,3) 2:yes 1:heard2 2:commit` into records of transaction 7.
 fn records(text: &str) -> Vec<Record> {
@@ -26,77 +25,81 @@ fn records(text: &str) -> Vec<Record> {
     text.split_whitespace().enumerate().map(record).collect()
 }
 
-fn with_final(text: &str) -> History {
-    let mut history = script(text);
-    history.push(Time::from_secs(50), Event::Phase(Phase::Final)).unwrap();
-    history.push(Time::from_secs(60), Event::Phase(Phase::Done)).unwrap();
-    history
-}
-
 #[test]
-fn the_rules_of_atomic_commitment() {
+fn records_that_exist_prove_violations_and_missing_ones_prove_nothing() {
+    use Verdict::{Invalid, Unknown, Valid};
     let sound = "1:began(2,3) 2:yes 3:yes 1:heard2 1:heard3 1:commit 2:commit 3:commit";
-    for (name, log, client, verdict, anomalies) in [
-        ("sound", sound, "A txn w1=7 w2=7", Verdict::Valid, ""),
-        ("D1", "1:began(2,3) 2:yes 3:yes 2:commit 3:abort", "A txn w1=7 ?", Verdict::Invalid, "AC1"),
-        ("D2", "1:began(2) 2:yes 2:commit 2:abort", "A txn w1=7 ?", Verdict::Invalid, "AC2"),
-        ("D3", "1:began(2,3) 2:yes 1:commit 2:commit", "A txn w1=7 ?", Verdict::Invalid, "AC3"),
-        ("late yes", "1:began(2) 2:commit 2:yes", "A txn w1=7 ?", Verdict::Invalid, "AC3"),
-        ("D4", "1:began(2) 2:yes 1:abort 2:abort", "A txn w1=7 !", Verdict::Invalid, "AC4"),
-        ("a no", "1:began(2,3) 2:yes 3:no 1:abort 2:abort 3:abort", "A txn w1=7 !", Verdict::Unknown, ""),
-        ("D5", "1:began(2,3) 2:yes 3:yes 1:commit 3:commit", "A txn w1=7 ?", Verdict::Invalid, "AC5"),
-        ("D6", sound, "A txn w1=7 w2=7 ?", Verdict::Valid, ""),
-        ("D7", "1:began(2) 2:no 1:abort 2:abort", "A txn w1=7", Verdict::Invalid, "AC1"),
-        ("client got aborted", sound, "A txn w1=7 w2=7 !", Verdict::Invalid, "AC1"),
-        (
-            "D10",
-            "1:began(2,3) 3:yes 1:heard2 1:abort 3:abort",
-            "A txn w1=7 ?",
-            Verdict::Invalid,
-            "forgotten prepare",
-        ),
-        (
-            "D10c",
-            "1:began(2,3) 3:yes 1:heard2 1:commit 3:commit",
-            "A txn w1=7 ?",
-            Verdict::Invalid,
-            "AC1,AC3,forgotten prepare",
-        ),
-        ("D11", "1:began(2,3) 2:yes 3:yes 2:pre 3:abort", "A txn w1=7 ?", Verdict::Invalid, "AC4,NB"),
-        ("D12", &format!("{sound} 2:applied 2:applied"), "A txn w1=7", Verdict::Invalid, "duplicate effect"),
+    let open = "1:began(2,3) 2:yes 3:yes 1:commit 3:commit";
+    for (log, clients, verdict, names) in [
+        (sound, "A txn w1=7 w2=7", Valid, ""),
+        (sound, "A txn w1=7 w2=7 ?", Valid, ""),
+        (sound, "A txn w1=7 w2=7 !", Invalid, "AC1"),
+        ("1:began(2,3) 2:yes 3:yes 2:commit 3:abort", "A txn w1=7 ?", Invalid, "AC1"),
+        ("1:began(2) 2:no 1:abort 2:abort", "A txn w1=7", Invalid, "AC1"),
+        ("1:began(2) 2:yes 2:commit 2:abort", "A txn w1=7 ?", Invalid, "AC2"),
+        ("1:began(2,3) 2:yes 3:no 1:commit 2:commit", "A txn w1=7 ?", Invalid, "AC3"),
+        ("1:began(2) 2:commit 2:yes", "A txn w1=7 ?", Invalid, "AC3"),
+        ("1:began(2) 2:yes 1:abort 2:abort", "A txn w1=7 !", Invalid, "AC4"),
+        ("1:began(2) 2:yes", "A txn w1=7 !", Invalid, "AC4"),
+        (&format!("{sound} 2:applied 2:applied"), "A txn w1=7", Invalid, "duplicate effect"),
+        // Nothing has committed.
+        ("1:began(2,3) 2:yes 3:no 1:abort 2:abort 3:abort", "A txn w1=7 !", Unknown, ""),
+        // n3 has no record at all.
+        ("1:began(2,3) 2:yes 1:heard3 1:commit 2:commit", "A txn w1=7 ?", Unknown, ""),
+        // Only the key can show that n2 has decided.
+        (open, "A txn w1=7", Unknown, ""),
+        (open, "A txn w1=7; B txn w1=8 !", Unknown, ""),
+        (open, "A txn w1=7; B txn w1=8", Valid, ""),
+        (open, "A txn w1=7; B txn r1=7", Valid, ""),
+        ("1:began(2,3) 2:yes 3:yes", "A txn w1=7; B txn r1=7", Valid, ""),
     ] {
-        let checker = Atomicity {
-            records: records(log),
-            nonblocking: true,
-            grace: Duration::from_secs(5),
-            may_abort: false,
-        };
-        let report = checker.report(&with_final(client));
-        let mut names: Vec<&str> = report.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
-        names.sort_unstable();
-        // The cases D4 to D12 leave votes undecided on purpose, which is not what they test.
-        names.retain(|found| *found != "AC5" || anomalies == "AC5");
-        assert_eq!(
-            (report.verdict, names.join(",").as_str()),
-            (verdict, anomalies),
-            "{name}: {}",
-            report.summary
-        );
+        let report = Atomicity { records: records(log), ..Atomicity::default() }.report(&script(clients));
+        let found = anomaly_names(&report);
+        assert_eq!((report.verdict, found.as_str()), (verdict, names), "{log}; {clients}: {report}");
     }
 }
 
 #[test]
-fn a_coordinator_that_is_down_blocks_and_violates_nothing() {
-    // D5: in doubt while the coordinator is down, then decided.
-    let log = records("1:began(2) 2:yes 1:heard2 1:commit 2:commit");
+fn an_old_value_is_a_lost_write_unless_its_node_may_have_been_in_doubt() {
+    let whole = "1:began(2) 2:yes 1:commit 2:commit";
+    let stale = "A txn w1=6; A txn w1=7; B txn r1=6";
+    let unlocked = &format!("{stale}; A txn w1=8");
+    for (older, newer, clients, names) in [
+        (whole, "1:began(2) 1:commit", stale, "AC3"),
+        (whole, "1:began(2) 2:yes 1:commit", unlocked, "AC1"),
+        // No read shows that the write is missing.
+        (whole, "1:began(2) 1:commit", "A txn w1=6; A txn w1=7; A txn w1=8", ""),
+        // n2 has committed after the read, or may still do so.
+        (whole, whole, unlocked, ""),
+        (whole, "1:began(2) 2:yes 1:commit", stale, ""),
+        (whole, "1:began(2) 2:yes 1:commit", &format!("{stale}; B txn r1=7; A txn w1=8"), ""),
+        // n2 prunes its ledger, or presumes commits.
+        ("1:began(2) 1:commit", "1:began(2) 1:commit", unlocked, ""),
+        ("1:began(2) 2:yes 1:commit", "1:began(2) 2:yes 1:commit", unlocked, ""),
+        ("2:began(2) 2:yes 2:commit", "1:began(2) 2:yes 1:commit", unlocked, ""),
+    ] {
+        let of_older = records(older).into_iter().map(|record| Record { txn: Value(6), ..record });
+        let checker = Atomicity { records: of_older.chain(records(newer)).collect(), ..Atomicity::default() };
+        assert_eq!(anomaly_names(&checker.report(&script(clients))), names, "{older}; {newer}; {clients}");
+    }
+}
+
+#[test]
+fn a_vote_stays_open_for_ever_only_if_its_key_is_locked_until_the_patience_is_over() {
+    let log = records("1:began(2) 2:yes 1:commit");
     let checker = Atomicity { records: log, ..Atomicity::default() };
-    let report = checker.report(&with_final("A txn w1=7 ?"));
-    assert_eq!(report.verdict, Verdict::Valid);
-    assert_eq!(report.measures.last().unwrap().1, "30 30 30");
-    // Without a final phase it is unknown whether there was time enough.
-    let log = records("1:began(2,3) 2:yes 3:yes 1:commit 3:commit");
-    let checker = Atomicity { records: log, ..Atomicity::default() };
-    assert_eq!(checker.report(&script("A txn w1=7 ?")).verdict, Verdict::Unknown);
+    for (last_call, seconds, verdict) in [
+        ("C txn w1=9 !", PATIENCE.as_secs() - 1, Verdict::Unknown),
+        ("C txn w1=9 !", PATIENCE.as_secs(), Verdict::Invalid),
+        ("C txn w1=9", PATIENCE.as_secs(), Verdict::Valid),
+    ] {
+        let mut events = events_of(&script("A txn w1=7 ?"));
+        events.push(Event::Phase(Phase::Final));
+        events.extend(events_of(&script("B txn w1=8 !")));
+        let late = events_of(&script(last_call)).into_iter().map(|event| (seconds * 1000, event));
+        let report = checker.report(&at_millis(events.into_iter().map(|event| (0, event)).chain(late)));
+        assert_eq!(report.verdict, verdict, "{last_call} after {seconds} s: {report}");
+    }
 }
 
 #[test]
@@ -157,15 +160,13 @@ fn ledgers_in_the_history_count_as_far_as_they_were_read() {
     let torn = "2:began(2,3) 2:yes 3:yes 2:commit 3:abort";
     let whole = "2:began(2,3) 2:yes 3:yes 2:commit 3:commit";
     let half = "2:began(2,3) 2:yes 2:commit";
-    let open = "2:began(2,3) 2:yes 3:yes 2:commit";
     for (log, nodes, more, verdict, name) in [
         (whole, &[1, 2, 3][..], &[][..], Verdict::Valid, ""),
         (torn, &[1, 2, 3], &[], Verdict::Invalid, "AC1"),
-        (half, &[1, 2, 3], &[], Verdict::Invalid, "AC3"),
+        (half, &[1, 2, 3], &[], Verdict::Unknown, ""),
         // The ledger of n3 was not read, or not to its end.
-        (half, &[1, 2], &[], Verdict::Unknown, ""),
-        (half, &[1, 2, 3], &[3], Verdict::Unknown, ""),
-        (open, &[1, 2, 3], &[], Verdict::Invalid, "AC5"),
+        (whole, &[1, 2], &[], Verdict::Unknown, ""),
+        (whole, &[1, 2, 3], &[3], Verdict::Unknown, ""),
     ] {
         let history = with_ledgers("A txn w1=7", &records(log), nodes, more);
         let report = Atomicity::default().report(&history);
@@ -174,18 +175,14 @@ fn ledgers_in_the_history_count_as_far_as_they_were_read() {
 }
 
 #[test]
-fn an_acknowledged_transaction_that_no_ledger_contains_is_lost() {
-    let log = "1:began(1) 1:yes 1:commit";
-    let history = with_ledgers("A txn w1=7; A txn w1=8", &records(log), &[1, 2, 3], &[]);
-    let report = Atomicity::default().report(&history);
-    let nodes: BTreeSet<NodeId> = history.ops().map(|op| op.node).collect();
-    assert!(nodes.iter().all(|node| node.0 <= 3), "{nodes:?}");
-    assert_eq!(report.anomalies.len(), 1, "{report:?}");
-    assert!(report.anomalies[0].story.contains("Transaction 8"), "{report:?}");
-    // Another node may store k2, and its ledger was not read.
-    let history = with_ledgers("A txn w1=7; A txn w2=8", &records(log), &[1, 2, 3], &[]);
-    let report = Atomicity::default().report(&history);
-    assert_eq!(report.anomalies, [], "{report:?}");
+fn a_record_counts_once_if_any_reading_of_its_ledger_returns_it() {
+    let first = records("2:began(2,3) 2:yes 3:yes 2:commit 2:applied");
+    for (second, names) in [(first.clone(), ""), (records("3:abort"), "AC1")] {
+        let mut events = events_of(&with_ledgers("A txn w1=7 ?", &first, &[2, 3], &[]));
+        let again = events_of(&with_ledgers("", &second, &[2, 3], &[]));
+        events.extend(again.into_iter().filter(|event| *event != Event::Phase(Phase::Final)));
+        assert_eq!(anomaly_names(&Atomicity::default().report(&spaced(1, events))), names);
+    }
 }
 
 #[test]

@@ -14,6 +14,7 @@ use crate::check::tally::Tally;
 use crate::store::history_file::HistoryFile;
 use crate::store::run_directory::{RunDirectory, TestFile};
 use checkers::coverage::Completion;
+use checkers::transactions::atomicity;
 use checkers::{
     Availability, Budget, Checker, Coverage, Invariants, Report, UnexpectedExits, Verdict, check_all,
 };
@@ -41,6 +42,9 @@ pub struct CheckSpec {
     /// Whether to report that protocol invariants held, such as at most one leader per term. Only the
     /// simulator checks them; violations are always reported.
     pub check_invariants: bool,
+    /// Whether the level `atomic-nonblocking` needs evidence that participants decide without their
+    /// coordinator. A participant that blocks is an anomaly in any case.
+    pub owes_nonblocking: bool,
 }
 
 /// The result of all checkers, as in `verdict.json`.
@@ -92,13 +96,20 @@ impl CheckSpec {
         let workload = file.workload.clone();
         let expect = file.expect.clone();
         let check_invariants = file.target == "sim" && !file.black_box && !file.simulated_servers;
-        CheckSpec { workload, expect, check_coverage: true, check_invariants }
+        let owes_nonblocking = file.promised.nonblocking;
+        CheckSpec { workload, expect, check_coverage: true, check_invariants, owes_nonblocking }
     }
 
     /// Selects the checkers of a history without a `test.json`: those of the workload `register`.
     pub fn for_plain_history() -> CheckSpec {
         let workload = "register".to_owned();
-        CheckSpec { workload, expect: None, check_coverage: false, check_invariants: false }
+        CheckSpec {
+            workload,
+            expect: None,
+            check_coverage: false,
+            check_invariants: false,
+            owes_nonblocking: false,
+        }
     }
 
     /// Creates the workload, with its checkers set to the consistency model to check.
@@ -211,7 +222,13 @@ pub fn reports(history: &History, workload: &Workload, spec: &CheckSpec, budget:
         return reports;
     }
     checkers.extend(counting);
-    check_all(&checkers, history, budget)
+    let mut reports = check_all(&checkers, history, budget);
+    if !spec.owes_nonblocking {
+        for report in &mut reports {
+            atomicity::leave_out_blocking(report);
+        }
+    }
+    reports
 }
 
 impl Analysis {

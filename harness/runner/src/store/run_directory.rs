@@ -85,6 +85,9 @@ pub struct Promised {
     /// The other workloads for which the definition has a guarantee. They are promises of a sweep.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub other_guarantees: Vec<String>,
+    /// Whether participants of its commit protocol must be seen to decide without their coordinator.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub nonblocking: bool,
 }
 
 impl Promised {

@@ -10,6 +10,7 @@ use super::{NAME, Promises, Standing, measures};
 use crate::check::scenario::Course;
 use checkers::coverage::ended_early;
 use checkers::own_model::{NOT_RECOVERED, RECOVERED};
+use checkers::transactions::atomicity::BLOCKING_NOT_TESTED;
 use checkers::{FaultSpan, Report, Verdict, fault_spans, own_model};
 use history::History;
 use std::collections::BTreeMap;
@@ -34,6 +35,9 @@ pub fn of_reports(reports: &[Report]) -> Promises {
             Verdict::Unknown => Standing::NotTested(summary),
         };
         promises.add(&report.checker, standing);
+        for why in measures(report, BLOCKING_NOT_TESTED) {
+            promises.leave_out("blocking", why);
+        }
     }
     promises
 }

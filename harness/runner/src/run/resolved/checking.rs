@@ -36,6 +36,7 @@ impl Resolved {
             expect: self.level.clone(),
             check_coverage: true,
             check_invariants: self.test.spec.on.properties().checks_invariants,
+            owes_nonblocking: self.owes_nonblocking(),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::Resolved;
 use crate::spec::faults::PlannedFaults;
+use crate::spec::scenario::variations;
 use crate::spec::{guarantees, secrets};
 use crate::store::run_directory::Promised;
 use systems::SystemSpec;
@@ -16,7 +17,20 @@ impl Resolved {
             steps: lines.rev().map(|line| (line.number, secrets.masked(line.text.trim()))).collect(),
             unplanned_faults: faults.unplanned.clone(),
             other_guarantees: self.other_guarantees(),
+            nonblocking: self.owes_nonblocking(),
         }
+    }
+
+    /// Returns whether the run must show that its commit protocol does not block. That needs a coordinator
+    /// that fails at the right moment, so a run owes it only if the user has asked for it: with `--expect`, or
+    /// in a definition. A classic scenario has its own subject.
+    pub(super) fn owes_nonblocking(&self) -> bool {
+        let spec = &self.test.spec;
+        let name = spec.scenario.as_ref().and_then(|source| source.file.to_str());
+        let is_classic = name.and_then(variations::find).is_some();
+        let is_asked =
+            spec.expect.is_some() || (matches!(self.system, SystemSpec::Defined(_)) && !is_classic);
+        is_asked && self.level.as_deref().is_some_and(|level| level.starts_with("atomic-nonblocking"))
     }
 
     /// Returns the other workloads for which the definition has a guarantee, unless the user has chosen what
