@@ -115,6 +115,7 @@ pub use run::coverage::{self, Coverage};
 pub use run::errors::Errors;
 pub use run::invariants::Invariants;
 pub use run::log_pattern::{LogPattern, forbidden_line};
+pub use run::progress;
 pub use run::stats::Stats;
 pub use run::unexpected_exits::{FAILED_SECOND_START, UnexpectedExits, message_of_exit};
 pub use sequential::Sequential;

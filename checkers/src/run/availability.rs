@@ -6,6 +6,7 @@
 
 use crate::explanation::hints;
 use crate::faults::fault_spans;
+use crate::run::progress::{Monitor, SUSPICION};
 use crate::{Budget, Checker, Report};
 use history::wording::joined;
 use history::{CallName, Event, Fault, FaultKind, History, Injection, Op, Outcome, Phase, Time};
@@ -243,9 +244,17 @@ impl Checker for Availability {
         if history.ops().len() == 0 {
             return Report::unknown(self.name(), hints::NO_CALLS);
         }
-        let gap = run.longest_outage();
+        let mut gap = run.longest_outage();
+        let mut of_class = String::new();
+        // The successes of other calls must not hide that one class of them was stuck.
+        if let Some(outage) = Monitor::of(history).longest_outage()
+            && outage.to.since(outage.from) > gap.length() + SUSPICION
+        {
+            gap = Outage { from: outage.from, to: outage.to };
+            of_class = format!("of {}, ", outage.class);
+        }
         let gap_text = format!(
-            "{} (from {} to {}; {})",
+            "{} ({of_class}from {} to {}; {})",
             format_duration(gap.length()),
             gap.from,
             gap.to,
@@ -345,6 +354,21 @@ mod tests {
             (9000, Event::Phase(Phase::Heal)),
         ]);
         assert_eq!(measured(&history)["longest outage"], "50.0 ms (from 3.020s to 3.070s; no active faults)");
+    }
+
+    #[test]
+    fn reads_that_succeed_do_not_hide_an_outage_of_writes() {
+        let mut events = vec![(0, Event::Phase(Phase::Main))];
+        for second in 0..10 {
+            let process = ProcessId(1 + second as u32);
+            let call = Call::Write { key: Key(0), value: history::Value(1) };
+            let outcome = Outcome::Unknown(UnknownReason::Timeout);
+            events.push((1000 * second + 100, Event::Invoke { process, node: NodeId(1), call }));
+            events.extend([(1000 * second + 200, read(0)), (1000 * second + 300, ok(0))]);
+            events.push((1000 * second + 900, Event::Complete { process, outcome }));
+        }
+        let outage = &measured(&at_millis(events))["longest outage"];
+        assert_eq!(outage, "9.80 s (of writes, from 0.100s to 9.900s; no active faults)");
     }
 
     #[test]

@@ -9,11 +9,11 @@
 //! * Some kind of call that the workload makes never succeeded, so it was not tested.
 //! * No operation on some key of the final phase succeeded. Whether acknowledged writes were lost for good
 //!   shows only in reads after all faults were repaired.
-//! * Most operations had no answer although no fault was active (`quiet_failures.rs`).
+//! * Most operations had no answer although no fault was active (`progress/`).
 //! * Every node is down at the end. This follows from the above, and is reported because it explains it.
 
 use crate::faults::{FaultSpan, expected_exits, fault_spans};
-use crate::run::quiet_failures;
+use crate::run::progress::Monitor;
 use crate::{Budget, Checker, Report};
 use history::{Call, CallKind, CallName, Event, Fault, FaultKind, History, Injection, NodeId, Phase};
 use std::collections::{BTreeMap, BTreeSet};
@@ -323,7 +323,7 @@ impl Checker for Coverage {
     fn check(&self, history: &History, _: &Budget) -> Report {
         let summary = Summary::of(history);
         let mut unknown_reasons = self.unknown_reasons(history, &summary);
-        if let Some(reason) = quiet_failures::unknown_reason(history) {
+        if let Some(reason) = Monitor::of(history).overload() {
             unknown_reasons.push(reason);
         }
 

@@ -5,7 +5,7 @@
 //! rejections count against a run only if very few operations of their kind succeeded.
 
 use super::coverage::commonest_failure;
-use super::quiet_failures::is_unanswered;
+use super::progress::is_unanswered;
 use history::{CallName, History, Op, Outcome};
 use std::collections::BTreeMap;
 

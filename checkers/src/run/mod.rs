@@ -1,4 +1,4 @@
-//! Checkers of a whole run, whatever its workload: coverage, availability, unexpected exits, errors,
+//! Checkers of a whole run, whatever its workload: coverage, progress, availability, unexpected exits, errors,
 //! invariants, logs.
 
 pub(crate) mod availability;
@@ -8,6 +8,6 @@ pub(crate) mod errors;
 mod few_successes;
 pub(crate) mod invariants;
 pub(crate) mod log_pattern;
-mod quiet_failures;
+pub mod progress;
 pub(crate) mod stats;
 pub(crate) mod unexpected_exits;
