@@ -209,6 +209,45 @@ impl Executor {
         }
     }
 
+    /// Returns the time of the first step that is due and no repair.
+    pub fn due_fault(&self, now: Time) -> Option<Time> {
+        let mut due = self.steps.iter().take_while(|step| step.at <= now);
+        due.find(|step| !step.action.is_repair()).map(|step| step.at)
+    }
+
+    /// Delays the faults that have not begun, with their repairs. The repairs of earlier faults keep their
+    /// times.
+    pub fn postpone_faults(&mut self, by: Duration) {
+        let stays = self.ends_earlier_fault();
+        for (step, stays) in self.steps.iter_mut().zip(stays) {
+            if !stays {
+                step.at = step.at + by;
+            }
+        }
+        self.steps.make_contiguous().sort_by_key(|step| step.at);
+    }
+
+    /// Returns whether a repair will come however long [`Executor::postpone_faults`] delays the faults.
+    pub fn has_repair_ahead(&self) -> bool {
+        !self.series.is_empty() || self.ends_earlier_fault().contains(&true)
+    }
+
+    /// Returns for each step whether it is a repair that no fault of its kind precedes among the steps.
+    fn ends_earlier_fault(&self) -> Vec<bool> {
+        let mut coming = BTreeSet::new();
+        let mut answers = Vec::new();
+        for step in &self.steps {
+            // The start of a node ends a crash as well as a kill.
+            let kind =
+                if step.action.kind() == FaultKind::Crash { FaultKind::Kill } else { step.action.kind() };
+            if !step.action.is_repair() {
+                coming.insert(kind);
+            }
+            answers.push(!coming.contains(&kind));
+        }
+        answers
+    }
+
     /// If the next steps are repairs, and the fault after them is due too, moves that fault to just after
     /// `now`, and all later steps by the same amount. On a real clock, steps that are close together become
     /// due at once. The fault would then be injected along with the repairs, before the harness could
@@ -545,6 +584,22 @@ mod tests {
         let mut executor = Executor::new(plan([5, 8]), Time::ZERO, Rng::new(1));
         executor.continue_with(plan([5, 9]), Time(5), Rng::new(2));
         assert_eq!(Vec::from_iter(executor.steps.iter().map(|step| step.at.0)), [5, 9]);
+    }
+
+    #[test]
+    fn postponed_faults_take_their_repairs_along_and_leave_the_others() {
+        let kill = Step::exact(Time(1), Fault::Kill { nodes: nodes(&[1]) });
+        let plan =
+            vec![kill, Step::repair(Time(2), FaultKind::Pause), Step::repair(Time(3), FaultKind::Crash)];
+        let mut executor = Executor::new(Plan(plan), Time::ZERO, Rng::new(1));
+        assert_eq!([executor.due_fault(Time(0)), executor.due_fault(Time(5))], [None, Some(Time(1))]);
+
+        executor.postpone_faults(Duration::from_nanos(10));
+        let times: Vec<u64> = executor.steps.iter().map(|step| step.at.0).collect();
+        assert_eq!(times, [2, 11, 13]);
+        assert!(executor.has_repair_ahead());
+        executor.steps.pop_front();
+        assert!(!executor.has_repair_ahead());
     }
 
     #[test]

@@ -100,6 +100,8 @@ pub struct UntilOk {
     /// `true` at first, so that the first use sets `give_up`.
     succeeded: bool,
     give_up: Option<Time>,
+    /// When `next` was last used.
+    last_use: Time,
     visits: Visits,
 }
 
@@ -142,6 +144,7 @@ pub fn until_ok(calls: impl IntoIterator<Item = Call>) -> UntilOk {
         last_worker: u32::MAX,
         succeeded: true,
         give_up: None,
+        last_use: Time::ZERO,
         visits: Visits::default(),
     };
     for call in calls {
@@ -209,6 +212,11 @@ impl UntilOk {
 impl Generator for UntilOk {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
         self.postpone_failed(context);
+        // The harness pauses the calls while it waits for a slow recovery. That time does not count.
+        let unused = context.now.since(std::mem::replace(&mut self.last_use, context.now));
+        if unused > LONGEST_PAUSE && self.open.is_empty() {
+            self.give_up = self.give_up.map(|give_up| give_up + unused);
+        }
         if std::mem::take(&mut self.succeeded) {
             self.give_up = Some(context.now + GIVE_UP_AFTER);
         }

@@ -17,6 +17,7 @@ pub mod readings;
 pub mod rules;
 pub mod scenario;
 pub mod signs;
+pub mod stalls;
 pub mod statistics;
 mod statuses;
 pub mod tally;

@@ -149,7 +149,7 @@ impl Signs {
 /// system.
 fn undecided(reports: &[Report], history: &History) -> Vec<String> {
     let mut invalid = reports.iter().filter(|report| report.verdict == Verdict::Invalid);
-    let is_stuck = invalid.any(|report| report.checker == rules::recovery::NAME);
+    let is_stuck = invalid.any(|report| report.checker == super::stalls::NAME);
     let has_ended =
         history.entries().iter().any(|entry| matches!(entry.event, Event::Died { .. } | Event::Violated(_)));
     if is_stuck || has_ended {
@@ -230,7 +230,7 @@ pub fn title(checker: &str, name: &str) -> String {
     match checker {
         _ if checker == name => name.to_owned(),
         // It is the same bug as before the end of the history.
-        rules::recovery::NAME if name.starts_with("unexpected exit") => format!("deaths: {name}"),
+        super::stalls::NAME if name.starts_with("unexpected exit") => format!("deaths: {name}"),
         OF_COMMAND => format!("suite: {name}"),
         _ => format!("{checker}: {name}"),
     }

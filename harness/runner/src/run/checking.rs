@@ -5,7 +5,7 @@ use super::engine::EndReason;
 use super::masked::mask_reports;
 use super::places::Explored;
 use super::recording::{Observed, Recorded};
-use super::recovery::set_aside_usual_retries;
+use super::stalls::set_aside_usual_retries;
 use super::suite::set_aside_leftovers;
 use super::{Reporter, RunResult, Test};
 use crate::check::analyze::{self, Analysis};
@@ -95,7 +95,7 @@ pub(super) fn check(
 /// Runs the checks of the definition that do not need the system. Returns the reports of all.
 fn check_rules(context: &Context, observed: &Observed, history: &History, stop: &AtomicBool) -> Vec<Report> {
     if let Some(limits) = context.resolved.check_limits(history, observed.sent_messages) {
-        return vec![limits];
+        return [vec![limits], rules::stored(&context.files.directory, &[], history)].concat();
     }
     let checks = &context.resolved.checks;
     let definition = match &context.resolved.system {

@@ -9,11 +9,13 @@ use super::engine::{EndReason, history_write_error};
 use super::online_check::OnlineCheck;
 use super::parts::observation::ProgressLine;
 use super::places::Explored;
-use super::recovery::check_recovery;
 use super::resolved::Recording;
+use super::stalls::check_progress;
 use super::suite::follow_baseline;
 use crate::check::rules::live::LiveChecks;
+use crate::check::stalls::{self, Watch};
 use crate::check::tally::Tally;
+use crate::spec::rules::Method;
 use crate::spec::{Faults, faults};
 use crate::store::history_sink::HistorySink;
 use crate::store::observations::{Observations, Observer};
@@ -71,7 +73,6 @@ pub(super) fn record(
 
     let ended = context.purpose.session.as_ref().map_or(Ok(()), Session::end_processes);
     let stopped = tracing::debug_span!("stop").in_scope(|| cluster.stop()).and(ended);
-    observed.sent_messages = cluster.resource_usage().messages;
     match &stopped {
         Ok(()) => context.files.release_warden(&context.resolved.system),
         Err(error) => reporter.warning(&format!("{error}\n  This does not affect the verdict.")),
@@ -135,13 +136,15 @@ fn run_workload(
     reporter.status("");
 
     // The checks may have seen a violation before the error.
-    let end = match executed {
+    let (end, watch) = match executed {
         Ok(executed) => {
             observed.explored = executed.explored;
-            executed.end
+            (executed.end, executed.watch)
         }
-        Err(error) => EndReason::Failed(error),
+        Err(error) => (EndReason::Failed(error), None),
     };
+    // The calls after the history do not count.
+    observed.sent_messages = cluster.resource_usage().messages;
     let records = cluster.take_records();
     for remark in &records.remarks {
         reporter.warning(remark);
@@ -156,7 +159,7 @@ fn run_workload(
     let is_stopped = stop_main.is_some_and(|flag| flag.load(Ordering::Relaxed));
     observed.early_violation = online_check.and_then(OnlineCheck::finish);
     // A check also ends the main phase with a failure that is no violation, such as one before any fault.
-    let is_violated = finish_checks(context, checks, cluster, &end, observed, stop)?;
+    let is_violated = finish_checks(context, checks, watch, cluster, &end, observed, stop)?;
     if is_stopped && is_violated {
         observed.early_violation.get_or_insert_with(|| "a check is violated".to_owned());
     }
@@ -192,33 +195,45 @@ fn start_checks(
     )
 }
 
-/// Ends these checks, and stores their reports. Returns whether one of them is violated.
+/// Ends these checks, tries whether the system still works, and stores the reports. Returns whether one of the
+/// checks is violated.
 fn finish_checks(
     context: &Context,
     checks: LiveChecks,
+    watch: Option<Watch>,
     cluster: &mut dyn Cluster,
     end: &EndReason,
     observed: &mut Observed,
     stop: &AtomicBool,
 ) -> Result<bool, HarnessError> {
-    if checks.is_empty() && !context.resolved.checks_recovery() {
-        return Ok(false);
-    }
-    let (history, _) = context.files.read_history()?;
     let obstacle = match end {
         EndReason::Complete if context.spec().no_heal => Some("--no-heal left the faults in force"),
         EndReason::Complete => None,
         _ => Some("the run ended early"),
     };
-    let mut reports =
-        with_nodes(&context.resolved.application.nodes, || checks.finish(&history, obstacle, cluster, stop));
-
-    let is_violated = reports.iter().any(|report| report.verdict == Verdict::Invalid);
-    if obstacle.is_none() {
-        reports.extend(with_nodes(&context.resolved.application.nodes, || {
-            check_recovery(context, &history, cluster, is_violated, stop)
-        }));
+    let names = &context.resolved.application.nodes;
+    let mut reports = Vec::new();
+    let mut stall = None;
+    if !checks.is_empty() {
+        let (history, _) = context.files.read_history()?;
+        reports = with_nodes(names, || checks.finish(&history, obstacle, cluster, stop));
+        let has_suite =
+            context.resolved.checks.iter().any(|check| matches!(check.method, Method::Suite { .. }));
+        if has_suite && obstacle.is_none() {
+            stall = with_nodes(names, || stalls::late_exits(&history, cluster));
+        }
     }
+
+    // After a violation, waiting would add nothing.
+    let is_violated = reports.iter().any(|report| report.verdict == Verdict::Invalid);
+    if let Some(watch) = watch
+        && *end == EndReason::Complete
+        && !is_violated
+        && stall.is_none()
+    {
+        stall = with_nodes(names, || check_progress(context, watch, cluster, stop))?;
+    }
+    reports.extend(stall);
     if !reports.is_empty() && context.files.directory.write_json(CHECKS_FILE, &reports).is_err() {
         observed.unstored_reports = reports;
     }

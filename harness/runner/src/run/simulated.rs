@@ -77,14 +77,22 @@ impl Resolved {
             progress: None,
             by_hand: None,
         };
-        let Executed { end, course, explored } =
+        let Executed { end, course, explored, watch } =
             self.execute(cluster.as_mut(), &mut faults, recording, stop)?;
-        cluster.stop()?;
         let messages_sent = cluster.resource_usage().messages;
 
-        let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
         let mut reports = Vec::from_iter(self.check_limits(&history, messages_sent));
         reports.extend(self.check(&history)?);
+        if let Some(watch) = watch
+            && end == EndReason::Complete
+            && reports.iter().all(|report| report.verdict != Verdict::Invalid)
+            && let Some(finding) = self.inquire(watch, cluster.as_mut(), None, stop)
+        {
+            reports.push(self.report_stall(finding, &history, cluster.as_ref(), None));
+        }
+        cluster.stop()?;
+
+        let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
         if self.scenario.is_some() {
             scenario::conclude(&mut reports, Some(&course), &history);
         } else if self.test.spec.has_written_steps() && self.test.spec.operations.is_some() {

@@ -9,8 +9,9 @@
 use super::context::Context;
 use super::{Executor, Reporter, Test};
 use crate::check::fault_results::fault_attempts;
+use crate::check::rules::SuiteLog;
 use crate::check::rules::live::LiveChecks;
-use crate::check::rules::{SuiteLog, recovery};
+use crate::check::stalls;
 use crate::spec::suite::{Baseline, Control, SuiteOptions};
 use crate::spec::{Faults, TestSpec};
 use checkers::{Report, Verdict};
@@ -53,7 +54,7 @@ pub(super) fn set_aside_leftovers(
     stop: &AtomicBool,
 ) {
     let has_exit = history.entries().iter().any(|entry| matches!(entry.event, Event::Died { .. }));
-    let has_lost_node = has_exit || reports.iter().any(|report| report.checker == recovery::NAME);
+    let has_lost_node = has_exit || reports.iter().any(|report| report.checker == stalls::NAME);
     if has_lost_node || context.spec().suite.control.is_some() {
         return;
     }

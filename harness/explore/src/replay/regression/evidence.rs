@@ -13,6 +13,7 @@ use runner::check::fault_results::{FaultResult, fault_attempts};
 use runner::check::promises::{self, measures};
 use runner::check::rules::{self, SuiteLog};
 use runner::check::scenario::Remark;
+use runner::check::stalls;
 use runner::spec::faults::strikes;
 use runner::store::run_directory::TestFile;
 use std::collections::{BTreeMap, BTreeSet};
@@ -233,7 +234,7 @@ impl Passed {
 
     /// Returns how the system has stopped working, if the run cannot rule out that it has.
     pub fn stall(&self) -> Option<&str> {
-        let report = self.report(rules::recovery::NAME)?;
+        let report = self.report(stalls::NAME)?;
         if report.verdict == Verdict::Valid { None } else { Some(&report.summary) }
     }
 

@@ -11,7 +11,7 @@ use checkers::{Report, own_model};
 use history::{Call, DiskFault, DnsFault, Fault, FaultKind, History, NodeId, Phase, RequestFault, Time};
 use nemesis::{Action, Selector, Step};
 use runner::backends::Cost;
-use runner::check::rules::recovery::{FreshValues, is_simple_write};
+use runner::check::stalls::{FreshValues, is_simple_write};
 use runner::run::Test;
 use runner::spec::faults::strikes;
 use runner::spec::scenario::with_longer_delay;

@@ -24,7 +24,6 @@ mod look;
 mod model;
 mod operations;
 pub mod progress;
-pub mod recovery;
 mod replicas;
 mod suite;
 mod test_commands;
@@ -40,7 +39,7 @@ pub use suite::log::{
 
 use crate::check::analyze::{self, Analysis, CheckSpec};
 use crate::check::promises::{self, Choice, Demands};
-use crate::check::{extra_input, scenario};
+use crate::check::{extra_input, scenario, stalls};
 use crate::spec::rules::{Check, Method, Rules, placeholders};
 use crate::store::files;
 use crate::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
@@ -96,15 +95,15 @@ impl StoredReport {
 }
 
 /// Reads `checks.json`, and returns one report for each of `names`, in that order. A check without a stored
-/// report gets the verdict unknown. If the run has a report of the built-in [`recovery`] check that `names`
+/// report gets the verdict unknown. If the run has a report on [`stalls`] that `names`
 /// does not list, that report is appended.
 pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Report> {
     let stored: Vec<StoredReport> = files::optional_json(&run.path, CHECKS_FILE).unwrap_or_default();
 
     let stored_names = stored.iter().map(|report| &report.checker);
-    let recovery_name = stored_names.filter(|name| *name == recovery::NAME && !names.contains(name));
+    let stall_name = stored_names.filter(|name| *name == stalls::NAME && !names.contains(name));
     let mut reports = Vec::new();
-    for name in names.iter().chain(recovery_name) {
+    for name in names.iter().chain(stall_name) {
         reports.push(match stored.iter().find(|report| report.checker == *name) {
             Some(report) => report.to_report(history),
             None => Report::unknown(name, format!("{CHECKS_FILE} has no result of it; let the run finish")),
@@ -131,7 +130,7 @@ pub fn conclude(
     let conclusion = Conclusion { definition, run, history, variables, budget, stop };
 
     let mut stored = stored(run, &names, history);
-    let recovery_report = stored.split_off(names.len());
+    let stall_report = stored.split_off(names.len());
     let has_faults = history.entries().iter().any(|entry| matches!(entry.event, history::Event::Inject(_)));
     // Within `with_nodes`, nodes are printed with the names that the definition gives them.
     with_nodes(&definition.application().roles.names(), || {
@@ -144,7 +143,7 @@ pub fn conclude(
             }
             reports.push(report);
         }
-        reports.extend(recovery_report);
+        reports.extend(stall_report);
         reports
     })
 }
@@ -266,6 +265,8 @@ pub fn analysis(
         checkers::blame_old_data(&mut anomaly.story);
     }
     super::panic_places::add(&mut reports, &run.path, history);
+    // Wrong data says more about a bug than the stall that may follow it, so its anomaly comes first.
+    reports.sort_by_key(|report| report.checker == stalls::NAME);
     reports.extend(few_successes(test, history));
 
     let demands = Demands::of(run, test);

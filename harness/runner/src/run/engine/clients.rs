@@ -26,13 +26,16 @@ struct Worker {
     process: ProcessId,
     /// The name of its open call, if it has one.
     open: Option<CallName>,
+    /// Whether its process ends with this call.
+    is_guest: bool,
 }
 
 impl Clients {
     /// Creates clients that each stay with one node.
     pub fn new(count: u32, nodes: Vec<NodeId>, rng: &Rng) -> Clients {
         let free: Vec<ProcessId> = (0..count).map(ProcessId).collect();
-        let workers = free.iter().map(|process| Worker { process: *process, open: None }).collect();
+        let workers =
+            free.iter().map(|process| Worker { process: *process, open: None, is_guest: false }).collect();
         Clients {
             nodes,
             free,
@@ -80,8 +83,19 @@ impl Clients {
         let earlier = self.free.remove(index);
 
         let worker = self.worker_of(process);
-        self.workers[worker] = Worker { process, open: Some(CallName::of(call)) };
+        self.workers[worker].process = process;
+        self.workers[worker].open = Some(CallName::of(call));
         Ok(if earlier == process { None } else { Some(earlier) })
+    }
+
+    /// Reserves a free worker for one call of a new process, which may go to any node without breaking a
+    /// session. Returns that process.
+    pub fn reserve_guest(&mut self, call: &Call) -> Option<ProcessId> {
+        let free = *self.free.first()?;
+        let worker = self.worker_of(free);
+        self.workers[worker].open = Some(CallName::of(call));
+        self.workers[worker].is_guest = true;
+        Some(ProcessId(free.0 + self.workers.len() as u32))
     }
 
     /// Lets the worker of `process` make its next call, and returns the name of the call that had this
@@ -96,8 +110,8 @@ impl Clients {
             return Err(HarnessError::new(format!("record a result of {process}"), why));
         };
 
-        if outcome.is_unknown() {
-            // The operation may take effect at any later time, so this process id cannot be reused.
+        // An operation of unknown outcome may take effect at any later time, so its process cannot go on.
+        if std::mem::take(&mut worker.is_guest) || outcome.is_unknown() {
             worker.process = ProcessId(process.0 + count);
         }
         self.free.push(worker.process);

@@ -29,10 +29,10 @@ pub struct Engine<'r> {
 
 impl Engine<'_> {
     /// Until the time `end`, sends the calls of this phase, and injects the faults of the plan if there is
-    /// one.
+    /// one. The end moves by the time that the plan waits for the system.
     pub(super) fn run_until(
         &mut self,
-        end: Time,
+        mut end: Time,
         phase: Phase,
         mut plan: Option<&mut Executor>,
     ) -> Result<(), HarnessError> {
@@ -40,7 +40,8 @@ impl Engine<'_> {
             let mut wake_up = end;
             if let Some(executor) = plan.as_deref_mut() {
                 let next_fault = self.record_due_faults(executor)?;
-                wake_up = wake_up.min(next_fault).min(self.state.requests.wake_up);
+                end = end + std::mem::take(&mut self.state.service.delay);
+                wake_up = end.min(next_fault).min(self.state.requests.wake_up);
             }
             match self.record_due_calls(phase)? {
                 GeneratorStep::Wait(next_call) => wake_up = wake_up.min(next_call),
@@ -138,7 +139,7 @@ impl Engine<'_> {
             self.record_call(request, phase)?;
         }
         let homes = if phase == Phase::Main { Vec::new() } else { self.state.clients.homes() };
-        while !self.state.clients.free.is_empty() {
+        while !self.state.clients.free.is_empty() && self.state.service.calls_left != Some(0) {
             let context = Context {
                 now: self.state.now(),
                 free: &self.state.clients.free,
@@ -151,6 +152,9 @@ impl Engine<'_> {
                 _ => self.workload.finale.next(&context),
             };
             let GeneratorStep::Call { process, call, node } = step else { return Ok(step) };
+            if let Some(calls_left) = &mut self.state.service.calls_left {
+                *calls_left -= 1;
+            }
 
             let State { clients, cluster, journal, config, .. } = &mut self.state;
             let node = node.unwrap_or_else(|| clients.choose_node(process, journal.tally.calls, *cluster));

@@ -77,6 +77,7 @@ impl Engine<'_> {
         self.notify(&Notice::TimeIsUp)?;
         self.overtime(&mut executor)?;
 
+        self.state.service.calls_left = None;
         self.notify(&Notice::PlanEnds)?;
         self.record_steps(executor.end())?;
         self.notify(&Notice::StepsTaken(&executor))?;
@@ -221,7 +222,9 @@ impl Engine<'_> {
         self.enter(Phase::Final)?;
         let begin = self.state.now();
 
-        let may_recover = !self.state.faults.injected.is_empty() && !self.state.faults.has_lost_node;
+        let may_recover = !self.state.faults.injected.is_empty()
+            && !self.state.faults.has_lost_node
+            && !self.state.service.has_given_up;
         let limit_begins = match self.recovery {
             Some(recovery) if may_recover => self.await_first_success(begin, recovery)?,
             _ => begin,

@@ -27,6 +27,7 @@ pub struct State<'r> {
     /// The calls and faults that are recorded, and not yet passed to the cluster.
     pub outbox: Vec<Action>,
     pub requests: Requests,
+    pub service: Service,
     /// Becomes true when the user interrupts the run.
     pub stop: &'r AtomicBool,
     /// Whether a simulated protocol has violated one of its invariants.
@@ -41,6 +42,25 @@ pub struct Requests {
     pub calls: Vec<CallRequest>,
     /// When the next iteration must begin at the latest.
     pub wake_up: Time,
+}
+
+/// How the run waits until its system serves. `parts/service.rs` decides that.
+#[derive(Default)]
+pub struct Service {
+    /// How long a system may fail without a fault.
+    pub patience: Duration,
+    /// Whether a fault of the scenario would have to wait.
+    pub is_suspected: bool,
+    /// Is set by the scenario if its next step is such a fault.
+    pub has_due_fault: bool,
+    /// Whether the plan is waiting.
+    pub is_awaited: bool,
+    /// How many calls the workload may still make, if the wait has slowed it down.
+    pub calls_left: Option<u32>,
+    /// The time of a wait that is still to be added to the main phase.
+    pub delay: Duration,
+    /// Whether the system has stalled, so that the final reads need not wait for it again.
+    pub has_given_up: bool,
 }
 
 /// A call to send for a client process that has no call in progress.
@@ -75,6 +95,7 @@ impl<'r> State<'r> {
             journal,
             outbox: Vec::new(),
             requests: Requests { calls: Vec::new(), wake_up: Time::NEVER },
+            service: Service::default(),
             stop,
             is_violated: false,
         }

@@ -12,4 +12,5 @@ pub mod places;
 pub mod progress_checks;
 pub mod replacements;
 pub mod scenario;
+pub mod service;
 pub mod waits;

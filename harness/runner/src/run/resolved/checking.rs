@@ -5,7 +5,6 @@ use crate::backends::nodes::maelstrom_programs;
 use crate::check::analyze::{self, CheckSpec};
 use crate::check::limits;
 use crate::check::reach::{self, Reach};
-use crate::check::rules::recovery;
 use crate::spec::faults::PlannedFaults;
 use crate::spec::programs;
 use crate::store::observations::Observations;
@@ -13,8 +12,6 @@ use checkers::coverage::{ended_early, withhold};
 use checkers::{Budget, Report};
 use cluster::HarnessError;
 use history::{History, Rng};
-use std::time::Duration;
-use systems::SystemSpec;
 use workloads::{Settings, Workload};
 
 impl Resolved {
@@ -70,23 +67,5 @@ impl Resolved {
         let report = limits::report(&options.limits, history, messages?);
         // The limits are for the figures of a whole run.
         Some(if ended_early(history) { withhold(report, |_| true) } else { report })
-    }
-
-    /// Returns whether the recovery of the system is checked. A test suite shows it by its last pass instead.
-    pub fn checks_recovery(&self) -> bool {
-        let is_server =
-            matches!(&self.system, SystemSpec::Defined(definition) if !definition.speaks_maelstrom());
-        is_server
-            && self.workload.name != workloads::own::NONE
-            && !self.test.spec.no_heal
-            && self.test.only_check.is_none()
-            && self.checks.iter().all(|check| check.name != recovery::NAME)
-    }
-
-    /// Returns how long the run waits for its recovery; `None` if waiting proves nothing.
-    pub fn patience(&self) -> Option<Duration> {
-        let SystemSpec::Defined(definition) = &self.system else { return None };
-        let start = Duration::from_secs(definition.cluster.start_seconds.unwrap_or(0));
-        (self.checks_recovery() && linux::virtual_time::is_inside()).then_some(recovery::PATIENCE.max(start))
     }
 }

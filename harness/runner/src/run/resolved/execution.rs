@@ -4,6 +4,7 @@ use super::Resolved;
 use crate::backends::Disks;
 use crate::check::rules::progress::ProgressChecks;
 use crate::check::scenario::{self, Course};
+use crate::check::stalls::Watch;
 use crate::run::engine::{Clients, EndReason, Engine, EventStore, Journal, Part, RunConfig, State};
 use crate::run::parts::acknowledgements::{Acknowledgements, Writes};
 use crate::run::parts::branch_points::{BranchPoint, BranchPoints};
@@ -16,6 +17,7 @@ use crate::run::parts::places::{Explored, Places};
 use crate::run::parts::progress_checks::AwaitProgress;
 use crate::run::parts::replacements::AwaitReplacements;
 use crate::run::parts::scenario::ScenarioSteps;
+use crate::run::parts::service::AwaitService;
 use crate::run::parts::waits::LogWaits;
 use crate::spec::faults::{self, PlannedFaults};
 use crate::spec::rules::Rules;
@@ -24,7 +26,6 @@ use crate::store::run_directory::RunDirectory;
 use cluster::{Cluster, HarnessError};
 use history::{Rng, Time, Trigger};
 use linux::virtual_time::Depth;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
@@ -62,6 +63,8 @@ pub struct Executed {
     /// How far the run has followed its scenario.
     pub course: Course,
     pub explored: Explored,
+    /// The progress of the system, if it is followed.
+    pub watch: Option<Watch>,
 }
 
 impl Resolved {
@@ -84,6 +87,9 @@ impl Resolved {
         let may_postpone = rounds.is_some();
         let mut places = self.places(cluster);
         let mut course = Course::default();
+        let mut watch = self.watch();
+        let patience = watch.as_ref().map(|watch| watch.terms.patience).unwrap_or_default();
+        let policy = self.policy(faults, recording.by_hand.is_some());
 
         // The order matters: faults by hand are added before others are postponed, and branches follow the
         // extension.
@@ -116,7 +122,7 @@ impl Resolved {
         if let Some(flag) = recording.stop_main {
             parts.push(Box::new(EndOnFlag(flag)));
         }
-        let mut recovery = Some(self.patience().unwrap_or_default());
+        let mut recovery = Some(if self.is_defined() && config.healing { patience } else { Duration::ZERO });
         if self.application.own_model {
             // The workload for an API ends by itself, and waits for the recovery itself.
             parts.push(Box::new(EndWithWorkload::default()));
@@ -131,30 +137,26 @@ impl Resolved {
             parts.push(Box::new(LogWaits::default()));
         }
 
-        let mut clients = Clients::new(config.concurrency, cluster.client_nodes(), &rng);
-        clients.balance = self.system.application().balance;
-        let mut members_of_zones = BTreeMap::new();
-        if let Some(zones) = &self.zones {
-            clients.set_zones(Arc::clone(zones));
-            members_of_zones = zones.members(&cluster.nodes());
-            if let Some(directory) = recording.directory {
-                directory.write_json(ZONES_FILE, &members_of_zones)?;
-            }
+        let members_of_zones =
+            self.zones.as_ref().map(|zones| zones.members(&cluster.nodes())).unwrap_or_default();
+        if let Some(directory) = recording.directory
+            && self.zones.is_some()
+        {
+            directory.write_json(ZONES_FILE, &members_of_zones)?;
         }
-        clients.accept_late_answers(spec.late_answers.unwrap_or_default());
-
         if let Some(scenario) = &self.scenario {
             let run = recording.directory.map(|directory| directory.path.as_path());
             let steps = ScenarioSteps::new(scenario, &mut course, &self.system, run, rng.split("scenario"));
             parts.insert(0, Box::new(steps.with_zones(members_of_zones)));
         }
-        let engine = Engine {
-            state: State::new(cluster, config, clients, Journal::new(recording.events), stop),
-            workload: &mut self.workload,
-            rng,
-            recovery,
-            parts,
-        };
+        // It comes first, because the scenario and the extension act on its decisions.
+        if let Some(watch) = &mut watch {
+            parts.insert(0, Box::new(AwaitService::new(watch, policy)));
+        }
+        let clients = self.clients(cluster, &rng);
+        let mut state = State::new(cluster, config, clients, Journal::new(recording.events), stop);
+        state.service.patience = patience;
+        let engine = Engine { state, workload: &mut self.workload, rng, recovery, parts };
         let end = engine.run(std::mem::take(&mut faults.plan), self.strikes.clone());
 
         if let Some(rounds) = rounds
@@ -168,7 +170,17 @@ impl Resolved {
         {
             directory.write_json(scenario::FILE, &course)?;
         }
-        Ok(Executed { end, course, explored: places.explored })
+        Ok(Executed { end, course, explored: places.explored, watch })
+    }
+
+    fn clients(&self, cluster: &dyn Cluster, rng: &Rng) -> Clients {
+        let mut clients = Clients::new(self.concurrency, cluster.client_nodes(), rng);
+        clients.balance = self.system.application().balance;
+        if let Some(zones) = &self.zones {
+            clients.set_zones(Arc::clone(zones));
+        }
+        clients.accept_late_answers(self.test.spec.late_answers.unwrap_or_default());
+        clients
     }
 
     /// Returns the calls for whose acknowledgements faults may wait; `None` if no fault does.

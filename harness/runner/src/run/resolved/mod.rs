@@ -2,11 +2,12 @@
 //! here, so they have the same history.
 //!
 //! `steps.rs` completes the test, `request.rs` describes its cluster to a backend, `execution.rs` builds the
-//! engine, and `checking.rs` checks the history.
+//! engine, `progress.rs` decides how long it waits for the system, and `checking.rs` checks the history.
 
 mod bursts;
 mod checking;
 mod execution;
+mod progress;
 mod promised;
 mod request;
 mod steps;

@@ -14,9 +14,6 @@ use nemesis::{Intent, Request, Selector};
 use std::collections::BTreeSet;
 use systems::SystemSpec;
 
-/// After these faults, a system that keeps its data safe may still wait for an operator, or for its clock.
-const LASTING: [FaultKind; 4] = [FaultKind::Damage, FaultKind::Disk, FaultKind::Members, FaultKind::Clock];
-
 /// Describes the first fault of a history from which the system need not recover. `nodes` is the size of the
 /// cluster.
 pub fn beyond_promise(
@@ -49,7 +46,8 @@ fn is_promised(span: &FaultSpan<'_>, all: &[FaultSpan<'_>], promised: &[Request]
     if kind == FaultKind::Hold {
         return true;
     }
-    if LASTING.contains(&kind) {
+    // A node that finds its data damaged keeps it safe by waiting for an operator.
+    if kind == FaultKind::Damage {
         return false;
     }
     let down = stopped_with(span, all);

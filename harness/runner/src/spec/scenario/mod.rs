@@ -14,7 +14,7 @@ mod parse;
 mod tests;
 pub mod variations;
 
-pub use calls::{CallTemplate, Expectation};
+pub use calls::{CallTemplate, Expectation, Expected};
 pub use faults::{connection_faults, fault_step, with_nodes_and_times};
 pub use longer::with_longer_delay;
 pub use parse::is_free_name;

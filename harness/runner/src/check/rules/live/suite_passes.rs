@@ -11,11 +11,11 @@
 use super::super::answers::{self, Answer};
 use super::super::clock::Period;
 use super::super::look::{self, Look};
-use super::super::recovery::logs::Log;
 use super::super::suite::failures::{UNNAMED, as_shown};
 use super::super::suite::log::{self, FailedPass, RecoveryPass, SuiteLog};
 use super::super::suite::{self, Pass, ending};
 use super::{Looks, PAUSE, Violation, Watch};
+use crate::check::stalls::logs::Log;
 use crate::spec::suite::Ending;
 use crate::store::files;
 use linux::virtual_time::{self as world, is_inside};

@@ -165,8 +165,18 @@ impl<'r> ScenarioSteps<'r> {
                     }
                 }
             }
+            let is_fault = matches!(line.step, Step::Fault(_) | Step::Connect(_));
+            if is_fault && self.current.began.is_none() && state.service.is_suspected {
+                state.service.has_due_fault = true;
+                return now;
+            }
+
             let began = *self.current.began.get_or_insert(now);
-            let limit = self.limit_of(line);
+            let mut limit = self.limit_of(line);
+            // A system that fails without a fault gets its whole patience, because it may only be starting.
+            if line.limit.is_none() && state.service.is_suspected {
+                limit = limit.max(state.service.patience);
+            }
             // A wait for a time and a call in progress end by themselves, so the limit does not apply.
             let has_limit = !matches!(line.step, Step::Wait(Wait::Time { .. })) && !self.current.call.is_open;
 
@@ -310,6 +320,13 @@ impl Part for ScenarioSteps<'_> {
     }
 
     fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &mut State<'_>) {
+        if state.service.is_awaited {
+            // The time that the run waits for its system is no part of a step.
+            self.current.began = None;
+            self.current.ends = None;
+            state.requests.wake_up = Time::NEVER;
+            return;
+        }
         state.requests.wake_up = match self.current.ends {
             // Most iterations of a run with load end here.
             Some(ends) if now.0 < ends.0 => ends,
