@@ -12,7 +12,8 @@ use std::process::{Child, Stdio};
 const COMPARE: &str = "compare raft --scenarios no-fault --runs 1 --nodes 3 --rate 5";
 
 /// The files of a store that are copies of the latest results.
-const COPIES: [&str; 4] = ["compare.json", "compare.html", "compare.csv", "regressions.xml"];
+const COPIES: [&str; 5] =
+    ["compare.json", "compare.html", "compare.csv", "regressions.xml", "regressions.html"];
 
 /// Returns the contents of all regular files below a directory.
 fn files_below(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
@@ -86,7 +87,11 @@ fn each_command_leaves_all_files_of_earlier_commands_unchanged() {
         for (path, bytes) in &earlier {
             if COPIES.iter().any(|name| *path == store.join(name)) {
                 let is_kept = now.iter().any(|(other, kept)| other != path && kept == bytes);
-                assert!(is_kept || path.ends_with("compare.html"), "`{line}` has lost {}", path.display());
+                assert!(
+                    is_kept || path.extension() == Some("html".as_ref()),
+                    "`{line}` has lost {}",
+                    path.display()
+                );
             } else {
                 assert!(now.get(path) == Some(bytes), "`{line}` has changed {}", path.display());
             }

@@ -102,6 +102,59 @@ fn a_node_that_is_down_receives_no_message() {
     assert!(to_it.iter().any(|it| is_down(&it[0])) && !to_it.iter().any(|it| is_down(&it[1])));
 }
 
+const PAIR: &str = r#"name = "pair"
+nodes = 2
+guarantees = { atomic = "linearizable", faults = ["partition", "packets"] }
+[[process]]
+name = "server"
+start = ["./pair", "{{ ip }}", "{{ peers[0].ip }}"]
+ports = { client = 7000 }
+[client]
+driver = "http"
+write = { request = "PUT /{{ value }}" }
+read = { request = "GET /", missing = [404] }
+"#;
+
+/// Finds the bug of `pair.c` with these options, and checks the replay of `bug` after two attempts to fix it.
+fn check_fixes_of_pair(project: &Project, options: &str, bug: &str) {
+    project.write("pair.c", include_str!("regressions/pair.c"));
+    project.write("pair.toml", PAIR);
+    project.shell("cc -g -DTIMEOUT_MS=300 pair.c -o pair");
+    project.expect(1, &format!("test pair.toml --on sim --seed 1 --store found {options}"));
+
+    let replay = format!("replay {bug} --trust");
+    project.shell("cc -g -DTIMEOUT_MS=3000 pair.c -o pair");
+    project.run(&replay).assert_out(1, &["stale read", "4 s longer"]);
+    project.shell("cc -g -DTIMEOUT_MS=3000 -DFIXED pair.c -o pair");
+    project.run(&replay).assert_out(0, &["FIXED", "70 s longer"]);
+}
+
+#[test]
+#[ignore = "real: needs ptrace and namespaces"]
+fn a_longer_timeout_does_not_fix_a_bug_that_a_strike_has_shown() {
+    let project = Project::empty();
+    project.write(
+        "calls.json",
+        r#"{"main": [{"time": "200ms", "client": 0, "node": 1, "call": {"write": {"key": 0, "value": 1}}},
+                     {"time": "1500ms", "client": 1, "node": 2, "call": {"read": {"key": 0}}}], "final": []}"#,
+    );
+    let strike = "--nemesis none --strike 100ms:partition:isolate:lasting=500ms@function:forward";
+    check_fixes_of_pair(
+        &project,
+        &format!("{strike} --operations calls.json --time-limit 2s"),
+        "found/latest",
+    );
+}
+
+#[test]
+#[ignore = "real: needs ptrace and namespaces"]
+fn a_longer_timeout_does_not_fix_a_bug_that_a_delay_has_shown() {
+    let project = Project::empty();
+    let steps = "n1: write x -> ok\npackets:delay=400ms:all\nn1: write x, within 5s\nn2: read x\nrepair\nn1: write x -> ok";
+    project.write("late.scenario", &format!("test pair.toml --on sim\n{steps}"));
+    check_fixes_of_pair(&project, "--scenario late.scenario", "late.scenario");
+}
+
 /// The edits of the small server that plant a bug, each with the options of a test that shows it.
 const MISSING_SYNC: [&str; 2] =
     ["s/ || fdatasync(journal)//", "--nemesis crash:lost --nemesis-interval 500ms"];

@@ -43,7 +43,7 @@ fn a_run_of_a_scenario_is_repeated_and_loses_the_steps_that_it_does_not_need() {
 
     project.shell("mkdir bugs; cp store/latest/bug.tribunal bugs/; rm -r store long.scenario");
     project.expect(1, "replay bugs");
-    assert!(project.expect(0, "replay bugs --no-bug").out.contains("every step happened"));
+    assert!(project.expect(0, "replay bugs/bug.tribunal --no-bug").out.contains("70 s longer"));
 }
 
 #[test]
@@ -67,6 +67,55 @@ fn a_scenario_whose_step_does_not_happen_is_undecided_and_one_without_a_system_i
 
     project.write("plain.scenario", OLD_LEADER);
     assert!(project.expect(255, "replay plain.scenario").out.contains("does not name its system"));
+}
+
+/// Returns a project with the file `bug.scenario`, which has these steps for three nodes of Raft.
+fn with_steps(options: &str, steps: &str) -> Project {
+    let project = Project::empty();
+    project.write("bug.scenario", &format!("test raft --on sim --nodes 3 {options}\n{steps}"));
+    project
+}
+
+/// The partition is too short for an election. After a longer one, the old leader rightly misses the deadlines.
+const BRIEF_PARTITION: &str = "old = leader
+old: write x 1 -> ok
+rest = all except old
+partition:isolate:old
+rest: write x, within 5ms
+old: read x, within 5ms
+repair
+old: write y must be ok, within 2s
+";
+
+#[test]
+fn a_scenario_fails_if_only_a_longer_fault_shows_its_bug() {
+    let project = with_steps("--bug reads-without-quorum", BRIEF_PARTITION);
+    project.run("replay bug.scenario").assert_out(1, &["stale read", "s longer"]);
+    assert!(project.read("store/regressions.html").contains("/report.html\">"));
+}
+
+#[test]
+fn a_longer_fault_moves_the_deadlines_of_a_scenario() {
+    let project = with_steps("", BRIEF_PARTITION);
+    project.run("replay bug.scenario").assert_out(0, &["FIXED", "70 s longer"]);
+}
+
+#[test]
+fn seeds_that_take_another_course_are_named() {
+    let project = with_steps("", "victim = one\nleader: write x -> ok\nkill:victim\nn1: read x -> fail");
+    project
+        .run("replay bug.scenario")
+        .assert_out(0, &["FIXED", " of 300 runs (seeds ", "did not come about"]);
+}
+
+#[test]
+fn a_call_that_some_seeds_never_deliver_is_undecided_or_fails_if_it_is_demanded() {
+    for (expectation, code, why) in [("-> 1", 2, "failed to act"), ("must be 1", 1, "unexpected outcome")] {
+        let steps = format!(
+            "victim = one\nleader: write x 1 -> ok\nkill:victim\nn1: read x {expectation}, within 1s"
+        );
+        with_steps("", &steps).run("replay bug.scenario").assert_out(code, &[why]);
+    }
 }
 
 #[test]
