@@ -98,7 +98,7 @@ pub fn try_serially(
     let settle = api::settle(api_workload).map_err(|why| workload_error(name, why))?;
     let time = (15 * settle).max(api::TIMEOUT);
     let spec = TestSpec { rate: 0.0, time_limit: time, ..TestSpec::new(&definition.name) };
-    let mut workload = api::workload((name, api_workload), &spec, definition, Rng::new(1).split(name))
+    let mut workload = api::workload((name, api_workload), &spec, definition, None, Rng::new(1).split(name))
         .map_err(|why| workload_error(name, why))?;
 
     let config = RunConfig {
