@@ -125,3 +125,35 @@ fn a_raft_with_two_leaders_in_a_term_fails_the_workload_election() {
     project.expect(1, test);
     assert!(explanation(&project, "election", "two leaders in one term").contains("In term "));
 }
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_scenario_tells_a_torn_commit_from_a_late_write_before_it_overwrites_them() {
+    // This copy has no records, and its reads return the old value of a key that is in doubt.
+    let project = two_phase_commit();
+    project.replace("twopc.toml", "ledger = ", "# ");
+    project.replace("twopc.toml", "\"atomic\"", "\"all-or-nothing\"");
+    project.replace(
+        "twopc.py",
+        "any(key in locked for _, key, _",
+        "any(f == 'w' and key in locked for f, key, _",
+    );
+    project.replace("twopc.py", "QUERY_INTERVAL = 0.2", "QUERY_INTERVAL = 4");
+    let steps = "packets:delay=20ms:all
+        n1: txn write x 1; write y 2 -> ok
+        wait 200ms
+        n1: txn write x 3; write y 4 &
+        wait 30ms
+        partition:drop=n1/n2
+        wait 200ms
+        kill:n1
+        repair
+        n1: txn read x; read y -> [3, 2]
+        n1: txn write x 5; write y 6 -> ok";
+    project.write("steps", steps);
+
+    let test = "test twopc.toml --on sim --seed 1 --scenario steps";
+    project.expect(0, test);
+    project.expect(1, &format!("{test} --set mistake=decision-forgotten"));
+    assert!(explanation(&project, "torn commit", "torn commit").contains("Transaction 3 "));
+}

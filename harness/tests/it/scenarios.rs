@@ -194,3 +194,41 @@ fn a_wait_for_a_log_sees_only_what_follows_the_last_call() {
     project.expect(2, test);
     assert_eq!(course(&project)["stuck"]["line"], 3);
 }
+
+#[test]
+fn a_fault_in_the_background_that_never_comes_has_not_happened() {
+    let steps = "leader: write x -> ok\nkill:n1\nrepair\nleader: read x -> ok\n";
+    project_with(steps).expect(0, SIMULATED);
+
+    let project = project_with(&format!("{steps}kill@new-leader &\nwait 1ms"));
+    project.expect(2, SIMULATED);
+    assert_eq!(course(&project)["stuck"]["line"], 5);
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_step_whose_command_fails_has_not_happened() {
+    let project = saboteurs::project();
+    let faults = r#"
+        [[fault]]
+        name = "backup"
+        inject = ["mkdir", "{{ data }}/backup"]
+        [[fault]]
+        name = "drain"
+        inject = ["true"]
+        repair = ["false"]
+        "#;
+    project.write("service.toml", &(project.read("service.toml") + faults));
+
+    for (steps, stuck_line) in [
+        ("backup\nn1: read x -> ok", None),
+        ("backup\nbackup\nn1: read x -> ok", Some(3)),
+        ("backup\nn1: read x -> ok\nbackup &", Some(4)),
+        ("drain\nrepair\nn1: read x -> ok", Some(3)),
+    ] {
+        project.write("steps", &format!("n1: write x -> ok\n{steps}"));
+        let code = if stuck_line.is_some() { 2 } else { 0 };
+        project.expect(code, "test service.toml --on sim --seed 1 --scenario steps");
+        assert_eq!(course(&project)["stuck"]["line"].as_u64(), stuck_line, "{steps}");
+    }
+}

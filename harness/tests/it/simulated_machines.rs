@@ -134,6 +134,32 @@ fn the_monotonic_clock_and_the_boot_id_begin_anew_after_a_power_cut_but_not_afte
 }
 
 #[test]
+#[ignore = "real: needs root, namespaces and Python"]
+fn a_drift_slows_all_clocks_and_sleeps_and_its_repair_moves_only_the_time_of_day() {
+    let site = Site::new("/var/tmp", 0);
+    // The ids are those of CLOCK_REALTIME, CLOCK_MONOTONIC, its raw and coarse variants, and CLOCK_BOOTTIME.
+    let program =
+        "import time\nwhile True: print(*map(time.clock_gettime, [0, 1, 4, 6, 7])); time.sleep(0.25)";
+    site.write("project/clocks.py", program);
+    site.define("python3 -Su clocks.py >out &", "");
+    site.write("project/plan.json", r#"[["1s", "clock:drift=0.25:n1"], ["5s", "repair:clock"]]"#);
+    site.test("--nodes 1 --plan plan.json --time-limit 7s");
+
+    let out = site.read("project/out");
+    let rows: Vec<Vec<f64>> =
+        out.lines().map(|line| line.split(' ').map(|time| time.parse().unwrap()).collect()).collect();
+    let mut jumps = Vec::new();
+    for pair in rows.windows(2) {
+        let steps: Vec<f64> = pair[1].iter().zip(&pair[0]).map(|(later, earlier)| later - earlier).collect();
+        assert!(steps[1..].iter().all(|step| (0.249..0.3).contains(step)), "{out}");
+        if (steps[0] - steps[1]).abs() > 0.01 {
+            jumps.push((steps[0] - steps[1]).round() as i64);
+        }
+    }
+    assert_eq!(jumps, [3], "the repair makes up for three quarters of four seconds: {out}");
+}
+
+#[test]
 #[ignore = "real: needs root and namespaces"]
 fn a_mount_gets_a_layer_too_and_is_read_only_if_it_cannot_have_one() {
     let site = Site::new("/var/tmp", 0);

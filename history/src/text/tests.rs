@@ -117,7 +117,7 @@ fn any_call(rng: &mut Rng) -> (Call, Reply) {
             Call::Balances,
             Reply::Balances(few(rng).into_iter().map(|v| (key, (v.0 % 3 != 0).then_some(v.0))).collect()),
         ),
-        18 if optional.is_none() && token % 2 == 0 => (Call::Leader, Reply::Term(token)),
+        18 if optional.is_none() && token.is_multiple_of(2) => (Call::Leader, Reply::Term(token)),
         18 => (Call::Leader, Reply::Leader(optional.map(|_| (NodeId(3), token)))),
         19 => {
             let changes = few(rng).into_iter().map(|value| (token, value)).collect();
