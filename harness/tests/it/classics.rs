@@ -26,6 +26,15 @@ fn a_sound_protocol_passes_and_leaves_no_run() {
     assert_eq!(project.shell("ls store/classic-*"), "junit.xml\n");
 }
 
+#[test]
+fn a_scenario_kills_the_nodes_of_a_system_that_promises_no_power_cut() {
+    let project = Project::empty();
+    for (system, fault) in [("viewstamped", "kill"), ("raft", "crash")] {
+        project.run(&format!("test {system} --on sim --seed 1 --scenario leader-loses-power"));
+        assert!(project.read("store/latest/steps.scenario").contains(&format!("\n{fault}:")), "{system}");
+    }
+}
+
 /// Zab's guarantee holds for a session with one node, so a client that moved would see a false anomaly.
 #[test]
 fn each_process_of_a_scenario_stays_with_one_node() {

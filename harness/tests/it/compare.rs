@@ -2,6 +2,7 @@
 //! shows them.
 
 use crate::page::opened;
+use crate::project::Project;
 use crate::test_program::{ProgramResult, json_file, run, run_line};
 use serde_json::{Value, json};
 use std::fs;
@@ -284,7 +285,25 @@ fn a_baseline_does_not_count_for_a_scenario_whose_failure_has_changed() {
     assert_eq!(with_baseline(&before, store.path()).code, Some(1));
 
     before["scenarios"][0]["title"] = json!("The leader's clock is skewed");
-    with_baseline(&before, store.path()).assert_err(0, &["another failure"]);
+    with_baseline(&before, store.path()).assert_out(2, &["another failure"]);
+}
+
+#[test]
+fn a_baseline_runs_its_own_scenario_again_without_the_file() {
+    let project = Project::empty();
+    project.write("cut.scenario", "load\nwait 1s\npartition:isolate:leader\nwait 2s\nrepair\n");
+    project.expect(0, "compare raft --scenarios cut.scenario --runs 1 --rate 50 --nodes 3");
+    project.shell("cp store/compare.json before.json && rm cut.scenario");
+    let again = "compare raft --baseline before.json --runs 1";
+    project.expect(0, again);
+    project.expect(1, &format!("{again} --bug reads-without-quorum"));
+    assert!(project.shell("cat store/compare-*/junit.xml").contains("<failure message=\"invalid: "));
+
+    // Earlier versions did not store the steps.
+    let mut before = json_file(&project.path("before.json"));
+    before["scenarios"][0]["steps"].take();
+    project.write("before.json", &before.to_string());
+    project.run(&format!("{again} --time-limit 3s")).assert_out(2, &["not tested: cut.scenario"]);
 }
 
 #[test]

@@ -210,6 +210,68 @@ fn a_sweep_of_a_scenario_draws_no_faults_of_its_own() {
 }
 
 #[test]
+fn a_sweep_adds_a_run_for_open_promises_unless_its_time_is_over() {
+    let project = Project::empty();
+    let short = "sweep raft --seeds 1 --time-budget 1ms --jobs 1 --nodes 3 --rate 20 --time-limit 4s";
+    project.run(short).assert_out(2, &["not tested: raft keeps its guarantees under ", "--resume"]);
+    let (_, directory) = verdicts(&project.path("store"));
+    let merge = format!("merge {}", directory.display());
+    project.expect(2, &merge);
+    assert!(fs::read_to_string(directory.join("findings.xml")).unwrap().contains("<error message="));
+
+    project.expect(0, &format!("sweep --resume {}", directory.display()));
+    let (tests, _) = verdicts(&project.path("store"));
+    assert!(tests.len() == 2 && tests.keys().any(|test| test.contains(r#""--nemesis","all""#)), "{tests:?}");
+    project.expect(0, &merge);
+}
+
+/// A server in memory with registers and sets. Its sets forget all elements if it gets the argument `lossy`.
+const TWO_WORKLOADS: &str = r#"
+import http.server, json, sys
+data = {}
+class Handler(http.server.BaseHTTPRequestHandler):
+    def answer(self, value):
+        body = json.dumps(value).encode()
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+    def do_GET(self):
+        self.answer(data.get(self.path, [] if self.path.startswith("/sets") else None))
+    def do_PUT(self):
+        key, value = self.path.rsplit("/", 1)
+        if key.startswith("/registers"): data[key] = int(value)
+        elif sys.argv[2] != "lossy": data.setdefault(key, []).append(int(value))
+        self.answer(None)
+http.server.HTTPServer((sys.argv[1], 8000), Handler).serve_forever()
+"#;
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_sweep_covers_each_guarantee_of_a_definition() {
+    let definition = r#"name = "two"
+        nodes = 1
+        settings.sets = "sound"
+        process = [{ name = "two", start = ["python3", "-SB", "two.py", "{{ ip }}", "{{ settings.sets }}"], ports.client = 8000 }]
+        guarantees = { atomic = "linearizable", set = "all", faults = ["pause"] }
+        [client]
+        driver = "http"
+        read = { request = "GET /registers/{{ key }}" }
+        write = { request = "PUT /registers/{{ key }}/{{ value }}" }
+        add = { request = "PUT /sets/{{ key }}/{{ value }}" }
+        elements = { request = "GET /sets/{{ key }}" }"#;
+    let project = Project::with(&[("two.toml", definition), ("two.py", TWO_WORKLOADS)]);
+    let sweep = "sweep two.toml --on sim --seeds 1 --no-shrink --rate 20 --time-limit 3s";
+    let held =
+        ["held:       two.toml passes the workload atomic", "held:       two.toml passes the workload set"];
+    project.run(sweep).assert_out(0, &held);
+
+    let lossy = format!("{sweep} --nemesis none --set sets=lossy");
+    project.run(&lossy).assert_out(1, &["1 run: 1 valid", "lost element"]);
+    project.run(&format!("{lossy} --workload atomic")).assert_out(0, &["left out:   set of two.toml"]);
+}
+
+#[test]
 fn a_mistake_ends_a_sweep_at_once() {
     let store = TempDir::new().expect("there is a temporary directory");
     for (args, what) in [

@@ -172,7 +172,7 @@ pub struct ShrinkArgs {
   tribunal sweep --resume store/sweep-20260314T092653
 
 Built-in protocols and Maelstrom nodes run with --on sim by default. Runs with an anomaly are grouped and, in the
-simulator, shrunk. The exit code is that of the worst run; a sweep that Ctrl-C or SIGTERM ended early counts as unknown.")]
+simulator, shrunk. Exit code 0 means that all runs have passed, and have tested each guarantee under each fault.")]
 pub struct SweepArgs {
     /// Systems under test: names, definitions, or `--compose FILE` [default: with --bug, a protocol that can
     /// have the bug]
