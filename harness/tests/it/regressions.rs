@@ -214,7 +214,9 @@ fn soak_git_bisect_finds_the_commit_of_a_missing_sync_and_of_a_race() {
 #[test]
 fn a_stale_read_of_an_isolated_leader_is_not_blamed_on_a_kill_that_could_cause_another() {
     let project = Project::empty();
-    let mut test = project.command("test raft --on sim --seed 4 --bug reads-without-quorum");
+    let mut test = project.command(
+        "test raft --on sim --seed 4 --nemesis partition,kill,pause,packets --bug reads-without-quorum",
+    );
     assert_eq!(test.env_remove("TRIBUNAL_NEARBY_FAULTS").output().unwrap().status.code(), Some(1));
     let diagram = project.read("store/latest/sequence.txt");
     assert!(diagram.contains("partition:"), "{diagram}");
