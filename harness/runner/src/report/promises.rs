@@ -33,10 +33,17 @@ pub(super) fn of_run(analysis: &Analysis) -> String {
             (None, Standing::NotTested(why)) if !statement.starts_with(OF_STEP) => {
                 match untested.iter_mut().find(|(_, other)| other == why) {
                     Some((statements, _)) => {
-                        statements.push(statement.strip_prefix(OF_FAULT).unwrap_or(statement))
+                        let follows_fault = statements.iter().any(|other| other.starts_with(OF_FAULT));
+                        let kind = if follows_fault { statement.strip_prefix(OF_FAULT) } else { None };
+                        statements.push(kind.unwrap_or(statement));
                     }
                     None => untested.push((vec![statement], why)),
                 }
+            }
+            (None, Standing::Held(_))
+                if !statement.starts_with(OF_STEP) && !statement.starts_with(OF_FAULT) =>
+            {
+                held.push(statement.clone());
             }
             (None, _) => {}
         }

@@ -231,7 +231,13 @@ fn finish_checks(
         && !is_violated
         && stall.is_none()
     {
+        // The history is complete, so a later check would pass a run that is killed while it waits for a
+        // stuck system. The write below reports a full disk.
+        let open =
+            Report::unknown(stalls::NAME, "the run ended while it waited for the system; let it finish");
+        let _unwritten = context.files.directory.write_json(CHECKS_FILE, &[&reports[..], &[open]].concat());
         stall = with_nodes(names, || check_progress(context, watch, cluster, stop))?;
+        let _absent = std::fs::remove_file(context.files.directory.path.join(CHECKS_FILE));
     }
     reports.extend(stall);
     if !reports.is_empty() && context.files.directory.write_json(CHECKS_FILE, &reports).is_err() {

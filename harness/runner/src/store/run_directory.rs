@@ -76,6 +76,8 @@ impl ApplicationFacts {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Promised {
+    /// Whether the system must make progress, and work at the end of the run.
+    pub progress: bool,
     /// The steps of its scenario, by the numbers of their lines.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub steps: BTreeMap<usize, String>,

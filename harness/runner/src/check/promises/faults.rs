@@ -45,12 +45,18 @@ pub fn evidence(
     evidence
 }
 
+/// Returns whether a kind of fault that took effect could not have shown anything, whatever was read after it.
+pub fn is_hollow(kind: &str, spans: &[FaultSpan<'_>], demands: &Demands) -> bool {
+    let mut installed = spans.iter().filter(|span| span.is_installed() && span.fault.kind().name() == kind);
+    misses_data(kind, demands) || installed.all(is_lucky)
+}
+
 fn is_lucky(span: &FaultSpan<'_>) -> bool {
     matches!(span.result, Some((_, Injection::Installed(evidence))) if evidence.is_of_lucky_cut())
 }
 
 /// Returns whether a kind of fault acts on disks, and a node keeps data where it cannot act.
-pub fn misses_data(kind: &str, demands: &Demands) -> bool {
+fn misses_data(kind: &str, demands: &Demands) -> bool {
     let of_disks = [FaultKind::Crash, FaultKind::Disk, FaultKind::Damage];
     demands.unreachable_file.is_some() && of_disks.iter().any(|of_disk| of_disk.name() == kind)
 }

@@ -1,4 +1,4 @@
-//! The promises of one run: one for each checker and custom check, for each step of its scenario, and for each
+//! The promises of one run: one for each checker and custom check, for its progress, for each step of its scenario, and for each
 //! of its faults.
 //!
 //! The [`Demands`] give the list, and the run only answers it. So a fault that was never injected, or a step
@@ -8,10 +8,11 @@ use super::demands::{Choice, Demands};
 use super::faults::{self, CustomSuccesses};
 use super::{NAME, Promises, Standing, measures};
 use crate::check::scenario::Course;
+use crate::check::stalls;
 use checkers::coverage::ended_early;
 use checkers::own_model::{NOT_RECOVERED, RECOVERED};
 use checkers::transactions::atomicity::BLOCKING_NOT_TESTED;
-use checkers::{FaultSpan, Report, Verdict, fault_spans, own_model};
+use checkers::{Checker, FaultSpan, Report, UnexpectedExits, Verdict, fault_spans, own_model};
 use history::History;
 use std::collections::BTreeMap;
 
@@ -54,6 +55,9 @@ pub fn of_run(
     course: Option<&Course>,
 ) -> Promises {
     let mut promises = of_reports(reports);
+    if demands.promised.progress && reports.iter().all(|report| report.checker != stalls::NAME) {
+        promises.add(stalls::NAME, progress(history, reports, course).into());
+    }
     promises.extend(of_steps(&demands.promised.steps, course));
 
     let spans = fault_spans(history);
@@ -92,6 +96,24 @@ pub fn of_run(
     promises.extend(of_faults);
     leave_out(&mut promises, demands);
     promises
+}
+
+/// Returns the evidence for the progress of a run that has no report of a stall, or what is missing.
+fn progress(history: &History, reports: &[Report], course: Option<&Course>) -> Result<String, String> {
+    if ended_early(history) {
+        Err("the run ended early; let it finish".to_owned())
+    } else if reports.iter().any(|report| report.verdict == Verdict::Invalid) {
+        Err("the run has a violation".to_owned())
+    } else if course.is_some_and(|course| course.stuck.is_some()) {
+        Err("the scenario has not come to its end".to_owned())
+    } else if reports
+        .iter()
+        .any(|report| report.checker == UnexpectedExits.name() && report.verdict != Verdict::Valid)
+    {
+        Err("a node has exited; see its log".to_owned())
+    } else {
+        Ok("no kind of call was stuck on any node or key".to_owned())
+    }
 }
 
 /// Returns a promise for each step of a scenario. `steps` has their texts by the numbers of their lines.
@@ -135,7 +157,9 @@ fn of_faults(
         let is_promised = is_planned && matches!(demands.choice, Choice::User | Choice::Scenario);
         let found = match evidence.get(kind) {
             None => Err(faults::why_without_effect(history, spans, kind, demands.choice)),
-            Some(Err(_)) if demands.choice == Choice::Scenario && !faults::misses_data(kind, demands) => {
+            Some(Err(_))
+                if demands.choice == Choice::Scenario && !faults::is_hollow(kind, spans, demands) =>
+            {
                 Ok("it took effect as a step of the scenario".to_owned())
             }
             Some(found) => found.clone(),

@@ -6,7 +6,8 @@ use history::{
     Value,
 };
 
-/// Returns a complete history with these words: `write`, `read`, a `kill`, and a kill that is `skipped`.
+/// Returns a complete history with these words: `write`, `read`, a `kill`, and a kill that is `skipped` or has
+/// the evidence of a `lucky` power cut.
 fn history(words: &str) -> History {
     let mut events = vec![Event::Phase(Phase::Main)];
     for word in words.split(' ') {
@@ -20,7 +21,8 @@ fn history(words: &str) -> History {
                 continue;
             }
             _ => {
-                let result = Box::new(Injection::Installed(Evidence::from(String::new())));
+                let text = if word == "lucky" { "3 changes reached the disk" } else { "" };
+                let result = Box::new(Injection::Installed(Evidence::from(text.to_owned())));
                 events.extend([Event::Inject(fault.clone()), Event::Injected { fault, result }]);
                 continue;
             }
@@ -69,6 +71,7 @@ fn what_a_run_owes_for_a_fault_depends_on_who_chose_it() {
         (Choice::User, "write skipped read", &["not tested"]),
         (Choice::User, "write read", &["not tested"]),
         (Choice::Scenario, "write read kill", &["held"]),
+        (Choice::Scenario, "write lucky read", &["not tested"]),
         (Choice::Scenario, "write skipped read", &["not tested"]),
         (Choice::Suite, "write kill read", &["held"]),
         (Choice::Suite, "write read", &["not tested", "left out"]),
@@ -86,6 +89,20 @@ fn a_listed_fault_that_the_target_lacks_is_not_tested_and_any_other_is_left_out(
     assert_eq!(labels("write kill read", valid(), &demands, None), ["held", "left out"]);
     demands.promised.unplanned_faults.insert("crash".to_owned(), "no FUSE".to_owned());
     assert_eq!(labels("write kill read", valid(), &demands, None), ["held", "not tested"]);
+}
+
+#[test]
+fn progress_has_one_standing_whether_or_not_a_stall_is_reported() {
+    let mut demands = Demands::default();
+    demands.promised.progress = true;
+    assert_eq!(labels("write read", valid(), &demands, None), ["held"]);
+    assert_eq!(labels("write read", invalid(), &demands, None), ["not tested"]);
+    assert_eq!(
+        labels("write read", Report::unknown("deaths", "out of memory"), &demands, None),
+        ["not tested"]
+    );
+    let stall = Report::unknown(crate::check::stalls::NAME, "writes are stuck");
+    assert!(labels("write read", stall, &demands, None).is_empty());
 }
 
 #[test]

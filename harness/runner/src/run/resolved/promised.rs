@@ -13,6 +13,7 @@ impl Resolved {
         let secrets = secrets::known();
         let lines = self.scenario.iter().flat_map(|scenario| &scenario.lines);
         Promised {
+            progress: self.watch().is_some() && !self.test.spec.no_heal,
             // The wait that `, 70s longer` adds has the number of the written step before it, which must win.
             steps: lines.rev().map(|line| (line.number, secrets.masked(line.text.trim()))).collect(),
             unplanned_faults: faults.unplanned.clone(),

@@ -4,6 +4,7 @@ use super::names::Names;
 use super::{LOOK_INTERVAL, Poll};
 use crate::check::scenario::{Course, Remark};
 use crate::run::engine::State;
+use crate::spec::faults::without_luck;
 use crate::spec::scenario::{self, Line, Step};
 use history::{Event, Fault, FaultKind, Injection, Rng, Time};
 use nemesis::{self as plan, Executor, Plan, Registry};
@@ -12,6 +13,8 @@ use std::time::Duration;
 
 pub struct Faults {
     registry: Registry,
+    /// Whether the nodes keep their data in files, of which a torn power cut may lose nothing by luck.
+    has_files: bool,
     rng: Rng,
     /// The number of steps that were drawn.
     drawn: usize,
@@ -84,9 +87,10 @@ fn takes_time(kind: &FaultKind) -> bool {
 }
 
 impl Faults {
-    pub fn new(registry: Registry, rng: Rng) -> Faults {
+    pub fn new(registry: Registry, has_files: bool, rng: Rng) -> Faults {
         Faults {
             registry,
+            has_files,
             rng,
             drawn: 0,
             unrepaired: BTreeSet::new(),
@@ -159,7 +163,19 @@ impl Faults {
     fn draw(&mut self, text: &str, state: &State<'_>) -> Result<plan::Step, String> {
         self.drawn += 1;
         let nodes = state.cluster.nodes().len() + state.cluster.view().spares.len();
-        scenario::fault_step(text, &self.registry, nodes as u16, self.rng.split(&self.drawn.to_string()))
+        let rng = self.rng.split(&self.drawn.to_string());
+        let mut step = scenario::fault_step(text, &self.registry, nodes as u16, rng)?;
+
+        // A scenario cannot be extended after a lucky power cut, so it gets a torn one only on request.
+        let requests = self.registry.parse(text).unwrap_or_default();
+        let is_open = requests.iter().all(|request| request.intent.variant.is_none());
+        if self.has_files
+            && is_open
+            && let Some(intent) = step.action.intent()
+        {
+            step.action = plan::Step::inject(step.at, without_luck(intent.clone())).action;
+        }
+        Ok(step)
     }
 
     /// Returns whether the last step is done only when the cluster has reported on it.

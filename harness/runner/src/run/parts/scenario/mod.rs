@@ -111,7 +111,11 @@ impl<'r> ScenarioSteps<'r> {
             names: Names::new(&system.application().roles),
             calls: Calls::new(scenario),
             rereads: needs_rereads.then(Rereads::default),
-            faults: Faults::new(registry(system), rng.split("faults")),
+            faults: Faults::new(
+                registry(system),
+                matches!(system, SystemSpec::Defined(_)),
+                rng.split("faults"),
+            ),
             load: Load::new(system),
             last_wait_for_load: scenario.lines.iter().rposition(|line| line.step.awaits_load()),
             logs: Logs::new(scenario, run),
