@@ -92,9 +92,7 @@ fn a_valid_run_names_a_traceback_in_one_line() {
 #[ignore = "real: needs ptrace, namespaces and Python"]
 fn writes_that_never_succeed_again_quote_the_thread_that_has_ended() {
     let project = store();
-    // Recovery is checked only after a fault.
-    project.write("plan.json", r#"[["100ms", "pause:n1"], ["200ms", "repair:pause"]]"#);
-    project.expect(1, &format!("{TEST} --set bug=writer").replace("--nemesis none", "--plan plan.json"));
+    project.expect(1, &format!("{TEST} --set bug=writer"));
     let reports = project.reports();
     let story = reports["the system recovers"]["anomalies"][0]["story"].as_str().expect("it has a story");
     assert!(story.contains("in apply_writes") && story.contains("the journal is full"), "{story}");

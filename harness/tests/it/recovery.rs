@@ -77,3 +77,60 @@ fn a_node_that_exits_during_the_pass_after_the_repair_is_noticed() {
     assert!(project.expect(1, &test(9)).out.contains("a node has exited after the repairs"));
     project.expect(0, &test(99));
 }
+
+/// Returns a project with a register server that stalls or warms up as its setting `design` says.
+fn registers() -> Project {
+    let project = Project::empty();
+    project.write("server.py", include_str!("recovery/server.py"));
+    project.write(
+        "kv.toml",
+        r#"name = "kv"
+        nodes = 1
+        settings.design = "sound"
+        guarantees = { atomic = "linearizable", faults = ["kill"] }
+        [[process]]
+        name = "kv"
+        start = ["python3", "-SB", "server.py", "{{ ip }}", "{{ data }}", "{{ settings.design }}"]
+        ports.client = 8000
+        [client]
+        driver = "http"
+        read = { request = "GET /{{ key }}", missing = [404] }
+        write = { request = "PUT /{{ key }}/{{ value }}", fail = [503] }"#,
+    );
+    project
+}
+
+const REGISTERS: &str = "test kv.toml --on sim --seed 1 --rate 20";
+
+fn stall(project: &Project) -> String {
+    let name = &project.reports()["the system recovers"]["anomalies"][0]["name"];
+    name.as_str().expect("there is a stall").to_owned()
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_stall_without_faults_is_checked_again_shrunk_and_replayed() {
+    let project = registers();
+    project.expect(1, &format!("{REGISTERS} --time-limit 1s --nemesis none --set design=fills-up"));
+    assert_eq!(stall(&project), "writes never succeed again");
+    project.expect(1, "check store/latest");
+    project.expect(1, "shrink store/latest --time-budget 5s");
+    project.expect(1, "replay store/latest/bug.tribunal --trust");
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_scenario_ends_with_a_write_that_must_be_read_back() {
+    let project = registers();
+    project.write("restart.scenario", "n1: write x -> ok\nkill:n1\nstart n1\nn1: read x -> ok\n");
+    let test = format!("{REGISTERS} --scenario restart.scenario");
+    project.expect(1, &format!("{test} --set design=drops-writes"));
+    assert_eq!(stall(&project), "writes are never visible again");
+    project.expect(0, &test);
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn random_faults_and_the_final_reads_wait_for_a_slow_start() {
+    registers().expect(0, &format!("{REGISTERS} --time-limit 3s --set design=warms-up"));
+}

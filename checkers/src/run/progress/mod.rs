@@ -193,9 +193,10 @@ impl Monitor {
                 self.excused.insert(*node);
             }
             Event::Phase(phase) => {
-                if self.phase.replace(*phase) == Some(Phase::Heal) {
+                if self.phase == Some(Phase::Heal) {
                     self.calm.end_faults(now);
                 }
+                self.phase = Some(*phase);
             }
             _ => {}
         }
