@@ -77,8 +77,8 @@ pub fn conclude(reports: &mut Vec<Report>, course: Option<&Course>, history: &Hi
         reports.extend(isolation(&history.entries()[..end], level));
     }
     if course.stuck.is_some() {
-        // These would only list what the missing steps have not done.
-        reports.retain(|report| report.verdict != Verdict::Unknown);
+        // These would only list what the missing steps have not done. A stall may explain the stuck step.
+        reports.retain(|report| report.verdict != Verdict::Unknown || report.checker == super::stalls::NAME);
     } else if !course.has_load {
         reports.retain(|report| report.checker != COVERAGE && report.checker != OPERATIONS);
         reports.push(coverage(history, missing_in_scenario(history)));

@@ -91,6 +91,7 @@ impl Steps {
         if let Some(stuck) = &run.stuck {
             let why = format!("line {}, `{}`: {}", stuck.line, stuck.step, stuck.what);
             return Some(match self.is_answered(stuck, &run.history) {
+                _ if run.stall().is_some() => Miss::Stall(why),
                 Some(true) => Miss::Chance(why),
                 // After a longer fault, another node may lead, or an event may be over already.
                 None if is_longer => Miss::Chance(why),
