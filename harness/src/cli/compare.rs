@@ -150,13 +150,15 @@ fn publish(comparison: &Comparison, baseline: Option<&Baseline>, folder: &Result
     for line in &regressions {
         terminal::print(&format!("worse than the baseline: {line}\n"));
     }
-    // Without a baseline, a pass says nothing about the systems, and the matrix names the cells that it lacks.
-    if baseline.is_some() || exit != Exit::Valid {
+    // Without a baseline, the matrix names the cells that it lacks, and a pass says nothing about the systems.
+    if baseline.is_some() {
         for (label, text) in promises.lines() {
             if ["not tested", LEFT_OUT].contains(&label) {
                 terminal::print(&format!("{label}: {text}\n"));
             }
         }
+    }
+    if baseline.is_some() || exit != Exit::Valid {
         terminal::print(&format!("\n{}\n", explore::verdict_line(&promises)));
     }
     if comparison.is_empty() {

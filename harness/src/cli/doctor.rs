@@ -57,10 +57,13 @@ fn try_system(system: &str, args: &DoctorArgs) -> Result<Exit, Failure> {
     let mut list = Checklist::default();
     let tried = system_check::check(system, args, &mut list);
     let promises = list.into_promises();
-    for (label, text) in promises.lines().into_iter().filter(|(label, _)| *label == "not tested") {
-        terminal::print(&format!("{label:12} {text}\n"));
+    // If no step has worked, the error says all.
+    if promises.iter().any(|promise| matches!(promise.standing, Standing::Held(_))) {
+        for (label, text) in promises.lines().into_iter().filter(|(label, _)| *label == "not tested") {
+            terminal::print(&format!("{label:12} {text}\n"));
+        }
+        terminal::print(&format!("\n{}\n", explore::verdict_line(&promises)));
     }
-    terminal::print(&format!("\n{}\n", explore::verdict_line(&promises)));
 
     let exit = Exit::from(promises.verdict());
     tried.map(|()| exit).map_err(|error| Failure { error, exit: Exit::Unknown })

@@ -96,7 +96,7 @@ fn a_sweep_begins_with_the_scenarios_and_its_seeds_keep_their_tests() {
     assert_eq!(results_in(&project, "whole"), results);
 
     project.expect(0, "sweep raft --seeds 1 --nodes 3 --time-limit 4s --rate 20 --store chosen");
-    assert_eq!(results_in(&project, "chosen").len(), 1);
+    assert!(results_in(&project, "chosen").iter().all(|line| line["classic"].is_null()));
 }
 
 #[test]

@@ -14,7 +14,12 @@ const WHOLE_FAULT: f64 = 7500.0;
 
 /// Runs a comparison, and returns the cells of each row.
 pub fn compare(arguments: &str, store: &Path) -> Vec<Vec<Value>> {
-    run_line(&format!("compare {arguments}"), store).assert_code(0);
+    compare_with_code(0, arguments, store)
+}
+
+/// Like [`compare`], for a comparison with this exit code.
+fn compare_with_code(code: i32, arguments: &str, store: &Path) -> Vec<Vec<Value>> {
+    run_line(&format!("compare {arguments}"), store).assert_code(code);
     let data = json_file(&store.join("compare.json"));
     data["scenarios"]
         .as_array()
@@ -104,9 +109,8 @@ fn raft_behaves_under_partial_connectivity_as_published() {
 #[test]
 fn a_fault_without_effect_is_not_survived() {
     let store = TempDir::new().unwrap();
-    let cells =
-        &compare("raft 2pc raft:nodes=1 --scenarios chained --runs 1 -- -w register --rate 10", store.path())
-            [0];
+    let arguments = "raft 2pc raft:nodes=1 --scenarios chained --runs 1 -- -w register --rate 10";
+    let cells = &compare_with_code(2, arguments, store.path())[0];
     assert_eq!(
         cells[0]["values"]["ok_percent"],
         json!([100.0]),
@@ -267,7 +271,11 @@ fn a_row_can_be_a_plan_or_a_scenario_with_load() {
     let plan = file("own.json", r#"[[2, "kill:all"], [10, "repair:kill"]]"#);
     let steps = file("own.scenario", "load\nwait 2s\nkill:all\nwait 8s\nrepair\nwait write\nwait 3s");
     let stuck = file("stuck.scenario", "load\nwait 1s\nkill:all\nwait write, within 1s");
-    let rows = compare(&format!("raft --scenarios {plan},{steps},{stuck} --runs 1 --rate 20"), store.path());
+    let rows = compare_with_code(
+        2,
+        &format!("raft --scenarios {plan},{steps},{stuck} --runs 1 --rate 20"),
+        store.path(),
+    );
     assert_eq!([lasts(&rows[0], "unavailable_ms"), lasts(&rows[1], "unavailable_ms")], [[true]; 2]);
     assert!(rows[2][0]["untested"].as_str().unwrap().starts_with("line 4, `wait write"), "{}", rows[2][0]);
 

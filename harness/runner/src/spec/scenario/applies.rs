@@ -26,6 +26,9 @@ const DELAYS: [(&str, FaultKind); 2] =
 const KILLS: [(&str, &str); 3] =
     [("crash:lost:", "kill:"), ("crash:", "kill:"), ("repair:crash", "repair:kill")];
 
+/// The scenarios in which a restarted node must help to elect a leader although it reaches only one other node.
+const RESTARTS_BEHIND_PARTITION: [&str; 2] = ["figure-8", "leader-loses-power"];
+
 impl Source {
     /// Returns a classic scenario or a variation with kills in place of its power cuts, if the system promises
     /// to survive only those. Returns any other scenario unchanged.
@@ -81,6 +84,10 @@ impl Classic {
     /// Checks all but the faults of its parsed text, and returns the number of nodes with which it would run.
     fn check_suits(&self, scenario: &Scenario, spec: &TestSpec, system: &SystemSpec) -> Result<u16, String> {
         check_family(self.family, system)?;
+        let recovers_from_peers = matches!(system, SystemSpec::Protocol(info) if info.name == "viewstamped");
+        if recovers_from_peers && RESTARTS_BEHIND_PARTITION.contains(&self.name) {
+            return Err("a node of viewstamped cannot recover while it is cut off from another".to_owned());
+        }
         check_calls(scenario, spec, system)?;
         nodes_of(scenario, spec, system)
     }
