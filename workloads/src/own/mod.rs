@@ -11,6 +11,7 @@ mod recovery;
 use crate::{Schedule, Settings, Workload};
 use argument::Argument;
 use checkers::coverage::EachSucceeds;
+use checkers::progress::KeyedOperation;
 use history::Rng;
 use serde::Deserialize;
 use serde_json::Value as Json;
@@ -61,6 +62,15 @@ impl TryFrom<BTreeMap<String, Json>> for Operation {
 }
 
 impl Operation {
+    /// Returns the names of its arguments of this kind.
+    fn names_of(&self, kind: &Argument) -> Vec<String> {
+        self.arguments
+            .iter()
+            .filter(|(_, argument)| *argument == kind)
+            .map(|(name, _)| name.clone())
+            .collect()
+    }
+
     /// Returns the operations from which it takes arguments.
     fn sources(&self) -> impl Iterator<Item = &String> {
         self.arguments.values().filter_map(|argument| match argument {
@@ -80,6 +90,21 @@ impl OwnWorkload {
     pub fn reads(&self) -> Vec<String> {
         let has_others = self.operations.keys().any(|name| !self.finale.contains(name));
         if has_others { self.finale.clone() } else { Vec::new() }
+    }
+
+    /// Returns the operations that have a key. One with a random text is left out, because a check may rely on
+    /// that text being new.
+    pub fn keyed_operations(&self) -> BTreeMap<String, KeyedOperation> {
+        let mut keyed = BTreeMap::new();
+        for (name, operation) in &self.operations {
+            let has_text =
+                operation.arguments.values().any(|argument| matches!(argument, Argument::Bytes(_)));
+            if !has_text && let Some(key) = operation.names_of(&Argument::Key).into_iter().next() {
+                let unique = operation.names_of(&Argument::Unique);
+                keyed.insert(name.clone(), KeyedOperation { key, unique });
+            }
+        }
+        keyed
     }
 
     /// Checks that each operation can be generated.

@@ -28,6 +28,15 @@ pub enum Class {
     Custom(String),
 }
 
+/// The arguments of a custom operation that has a key, and can be repeated on that key.
+#[derive(Debug, Clone)]
+pub struct KeyedOperation {
+    /// The name of the argument with the key.
+    pub key: String,
+    /// The names of the arguments that need a new number in each call.
+    pub unique: Vec<String>,
+}
+
 /// What an outcome shows about the system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
@@ -131,6 +140,16 @@ pub(crate) fn is_unanswered(outcome: &Outcome) -> bool {
         Outcome::Unknown(UnknownReason::Timeout | UnknownReason::Disconnected)
         | Outcome::Fail(FailReason::Unreachable | FailReason::Stopping) => true,
         Outcome::Fail(FailReason::Other(why)) => why == history::PROGRAM_IS_STARTING,
+        _ => false,
+    }
+}
+
+/// Returns whether an outcome is the status 500, with which many services reject a request for good.
+pub(super) fn is_server_error(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Fail(FailReason::Other(why)) | Outcome::Unknown(UnknownReason::Other(why)) => {
+            why.starts_with("status 500")
+        }
         _ => false,
     }
 }

@@ -59,7 +59,7 @@ pub(super) struct CalmFailures {
 }
 
 impl Lane {
-    fn record(&mut self, attempt: &Arc<Attempt>) {
+    pub fn record(&mut self, attempt: &Arc<Attempt>) {
         if attempt.answer == Answer::Served {
             self.last_success = Some(Arc::clone(attempt));
             self.failures = None;

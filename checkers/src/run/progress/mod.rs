@@ -13,7 +13,7 @@ mod lanes;
 mod tests;
 
 pub(crate) use calls::is_unanswered;
-pub use calls::{Answer, Class};
+pub use calls::{Answer, Class, KeyedOperation};
 pub use lanes::Attempt;
 
 use calm::Calm;
@@ -105,6 +105,8 @@ pub(crate) struct ClassOutage {
 pub struct Monitor {
     follows_nodes: bool,
     follows_keys: bool,
+    /// The custom operations whose keys are followed, by their names.
+    keyed_operations: BTreeMap<String, KeyedOperation>,
     classes: BTreeMap<Class, Lanes>,
     open: BTreeMap<ProcessId, OpenCall>,
     calm: Calm,
@@ -135,6 +137,11 @@ struct OpenCall {
 }
 
 impl Subject {
+    /// Returns whether these are the calls of a custom operation on one key.
+    pub fn is_custom_key(&self) -> bool {
+        self.class.is_custom() && matches!(self.scope, Scope::Key(_))
+    }
+
     /// Returns those of the nodes for `clients` that may serve it.
     pub fn nodes(&self, clients: &[NodeId]) -> Vec<NodeId> {
         match self.scope {
@@ -159,6 +166,21 @@ impl Monitor {
     /// so `follows_nodes` must be false for them.
     pub fn new(follows_nodes: bool) -> Monitor {
         Monitor { follows_nodes, follows_keys: true, ..Monitor::default() }
+    }
+
+    /// Lets it also follow the keys of these custom operations.
+    pub fn follow_custom_keys(&mut self, operations: BTreeMap<String, KeyedOperation>) {
+        self.keyed_operations = operations;
+    }
+
+    /// Returns the arguments of a call, if it is a custom operation whose keys are followed.
+    pub fn keyed_operation(&self, call: &Call) -> Option<&KeyedOperation> {
+        self.keyed_operations.get(&call.as_own()?.name)
+    }
+
+    fn custom_key(&self, call: &Call) -> Option<Key> {
+        let name = &self.keyed_operation(call)?.key;
+        call.as_own()?.arguments.to_value().get(name)?.as_u64().map(Key)
     }
 
     /// Returns a monitor that has followed the classes of a whole history.
@@ -243,8 +265,16 @@ impl Monitor {
             self.last_failed = now;
         }
 
+        let custom_key = self.custom_key(&attempt.call);
         let lanes = self.classes.entry(class.clone()).or_default();
         lanes.record(&attempt);
+        if let Some(key) = custom_key {
+            if calls::is_server_error(outcome) {
+                lanes.keys.remove(&key);
+            } else {
+                lanes.keys.entry(key).or_default().record(&attempt);
+            }
+        }
         if self.follows_keys {
             lanes.record_keys(&class, &attempt);
         }

@@ -109,6 +109,21 @@ fn writes_that_hang_beside_working_reads_are_suspected_and_then_stalled() {
 }
 
 #[test]
+fn a_key_of_a_custom_operation_is_suspected_unless_its_requests_are_rejected() {
+    let buy = |seat: u64| Call::own("buy", &serde_json::json!({ "seat": seat }));
+    for (outcome, is_stuck) in
+        [(TIMEOUT, true), (status(503), true), (status(409), false), (status(500), false)]
+    {
+        let mut run = Run::new(1);
+        let operation = KeyedOperation { key: "seat".to_owned(), unique: Vec::new() };
+        run.monitor.follow_custom_keys(BTreeMap::from([("buy".to_owned(), operation)]));
+        run.repeat(4, &[(1, buy(3), outcome), (1, buy(4), OK)]);
+        let expected: &[&str] = if is_stuck { &["buy operations of k3"] } else { &[] };
+        assert_eq!(run.suspects(), expected);
+    }
+}
+
+#[test]
 fn a_fault_accounts_for_failures_until_each_of_its_nodes_is_back() {
     let mut run = Run::new(1);
     run.fault(Fault::Crash { nodes: NodeId::all(2), unsynced: None });

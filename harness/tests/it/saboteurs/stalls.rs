@@ -159,7 +159,7 @@ fn custom_operations() {
 }
 
 #[test]
-#[ignore = "soak: nine runs"]
+#[ignore = "soak: ten runs"]
 fn soak_api() {
     // Each experiment has new keys, and its pair of requests needs two nodes that accept them.
     let row = Row::full().without("key").without("followers").without("slow-election");
@@ -167,11 +167,11 @@ fn soak_api() {
 }
 
 #[test]
-#[ignore = "soak: ten runs"]
+#[ignore = "soak: nine runs"]
 fn soak_suite() {
-    // The suite has one key, and is content with any node.
+    // The suite has one key, is content with any node, and outwaits a stall that a kill cures.
     let test = format!("{SIMULATED} {RESTART} --workload none --expect recovery -- python3 -SB suite.py");
-    Row::full().without("key").without("node").check(&project(), &[&test]);
+    Row::full().without("key").without("node").without("until-kill").check(&project(), &[&test]);
 }
 
 #[test]

@@ -136,7 +136,8 @@ impl<'r> Inquiry<'r> {
                 "a fault came before the patience was over, and may have cured that",
             ));
         }
-        let suspect = self.untried_suspects().into_iter().next()?;
+        // The final phase leaves keys behind that have failed only while the system was starting.
+        let suspect = self.untried_suspects().into_iter().find(|suspect| !suspect.subject.is_custom_key())?;
         Some((suspect, "the run ended before the patience was over, and they cannot be tried after it"))
     }
 
@@ -231,7 +232,7 @@ impl<'r> Inquiry<'r> {
 
     fn is_worth_trying(&self, subject: &Subject) -> bool {
         let Watch { monitor, terms, .. } = &self.watch;
-        if !terms.may_write && !subject.class.only_reads() {
+        if subject.is_custom_key() || (!terms.may_write && !subject.class.only_reads()) {
             return false;
         }
         let failing = monitor.failing(subject);

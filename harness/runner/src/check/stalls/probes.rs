@@ -74,6 +74,19 @@ impl FreshValues {
         });
     }
 
+    /// Gives these arguments of a custom operation new numbers.
+    pub fn renew_arguments(&mut self, call: &mut Call, names: &[String]) {
+        let Some(custom) = call.as_own() else { return };
+        let mut arguments = custom.arguments.to_value();
+        for name in names {
+            if let Some(argument) = arguments.get_mut(name) {
+                self.0 = self.0.wrapping_add(1);
+                *argument = self.0.into();
+            }
+        }
+        *call = Call::own(&custom.name, &arguments);
+    }
+
     /// Returns whether the reply to a read has one of the values that are still to come from this source.
     pub(super) fn are_in(self, reply: &Reply) -> bool {
         let values = match reply {
@@ -112,6 +125,14 @@ fn each_value(call: &mut Call, mut visit: impl FnMut(&mut Value)) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_renewed_custom_operation_keeps_its_key() {
+        let buy = |order: i64| Call::own("buy", &serde_json::json!({ "seat": 3, "order": order }));
+        let mut call = buy(7);
+        FreshValues::above(100).renew_arguments(&mut call, &["order".to_owned()]);
+        assert_eq!(call, buy(101));
+    }
 
     #[test]
     fn a_renewed_transaction_keeps_its_equal_values_and_only_new_ones_count_as_read_back() {

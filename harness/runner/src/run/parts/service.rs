@@ -43,6 +43,8 @@ pub struct Policy {
     pub has_scenario: bool,
     /// Whether the checkers allow for further calls like those of the workload.
     pub may_probe: bool,
+    /// Whether a workload draws the calls. It may then repeat a custom operation on one of its keys.
+    pub has_load: bool,
     /// Whether a stall ends the main phase, so that the nodes can be examined as they are.
     pub ends_at_stall: bool,
 }
@@ -170,7 +172,11 @@ impl<'r> AwaitService<'r> {
     }
 
     fn can_probe(&self, subject: &Subject) -> bool {
-        self.policy.may_probe && !subject.class.is_custom()
+        if subject.class.is_custom() {
+            self.policy.has_load && subject.is_custom_key()
+        } else {
+            self.policy.may_probe
+        }
     }
 
     /// Returns whether a wait must go on, and makes its next probe.
@@ -255,6 +261,9 @@ impl<'r> AwaitService<'r> {
             return;
         };
         self.values.renew(&mut call);
+        if let Some(operation) = self.watch.monitor.keyed_operation(&call) {
+            self.values.renew_arguments(&mut call, &operation.unique);
+        }
         if let Some(process) = state.clients.reserve_guest(&call) {
             let timeout = self.watch.terms.timeout_of_probe(waited);
             state.requests.calls.push(CallRequest { process, node, call, timeout });

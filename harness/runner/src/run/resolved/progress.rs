@@ -5,7 +5,7 @@ use crate::check::stalls::{self, Finding, Inquiry, Terms, Watch};
 use crate::run::parts::service::Policy;
 use crate::spec::faults::PlannedFaults;
 use crate::spec::faults::promise::beyond_promise;
-use crate::spec::rules::Method;
+use crate::spec::rules::{Method, Rules};
 use crate::spec::scenario::{Expected, Step};
 use checkers::Report;
 use checkers::progress::{Monitor, Sensitivity};
@@ -76,7 +76,14 @@ impl Resolved {
                 .iter()
                 .all(|check| check.is_live() || !matches!(check.method, Method::Output(..))),
         };
-        Some(Watch::new(terms, Monitor::new(self.system.application().balance != Balance::Leader)))
+        let mut monitor = Monitor::new(self.system.application().balance != Balance::Leader);
+        if self.application.operations.is_some()
+            && let Ok(rules) = Rules::of_system(&self.system)
+            && let Some((_, workload)) = rules.workload(self.workload.name)
+        {
+            monitor.follow_custom_keys(workload.keyed_operations());
+        }
+        Some(Watch::new(terms, monitor))
     }
 
     pub(super) fn is_defined(&self) -> bool {
@@ -132,6 +139,7 @@ impl Resolved {
             is_drawn,
             has_scenario: self.scenario.is_some(),
             may_probe,
+            has_load,
             ends_at_stall: self.is_defined(),
         }
     }
