@@ -112,8 +112,10 @@ fn other_protocols_do_not_block_while_a_coordinator_is_down() {
 fn only_two_phase_commit_blocks_and_a_run_without_a_failed_coordinator_does_not_test_that() {
     let project = Project::empty();
     for seconds in [8, 40] {
-        let steps =
-            "nodes 3\npackets:delay=20ms:all\nn1: txn write x; write y; write z &\nwait 30ms\nkill:n1";
+        let write = "n1: txn write x; write y; write z";
+        let steps = format!(
+            "nodes 3\npackets:delay=20ms:all\n{write} -> ok\nwait 200ms\n{write} &\nwait 30ms\nkill:n1"
+        );
         let end = "repair\nn1: txn read x; read y; read z -> ok";
         project.write(&format!("{seconds}.scenario"), &format!("{steps}\nwait {seconds}s\n{end}\n"));
     }

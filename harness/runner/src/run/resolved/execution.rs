@@ -216,6 +216,8 @@ impl Resolved {
         let spec = &self.test.spec;
         // Virtual time costs next to nothing.
         let factor = if spec.on.properties().is_simulated { 10 } else { 1 };
+        // Also for simulated servers, the final phase must outlast the patience with participants in doubt.
+        let final_factor = if linux::virtual_time::is_inside() { 10 } else { factor };
         let start_seconds = match &self.system {
             SystemSpec::Defined(definition) => definition.cluster.start_seconds.unwrap_or(0),
             _ => 0,
@@ -225,7 +227,7 @@ impl Resolved {
             time: spec.time_limit.max(faults.end_of_moved()),
             timeout: spec.timeout(),
             heal: (factor * HEAL_LIMIT).max(Duration::from_secs(start_seconds)),
-            finale: factor * FINAL_LIMIT,
+            finale: final_factor * FINAL_LIMIT,
             healing: !spec.no_heal,
         }
     }
