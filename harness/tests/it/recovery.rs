@@ -134,3 +134,13 @@ fn a_scenario_ends_with_a_write_that_must_be_read_back() {
 fn random_faults_and_the_final_reads_wait_for_a_slow_start() {
     registers().expect(0, &format!("{REGISTERS} --time-limit 3s --set design=warms-up"));
 }
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_kill_never_comes_while_the_system_is_stuck() {
+    let project = registers();
+    project.write("plan.json", r#"[["5s", "kill:n1"], ["6s", "repair:kill"]]"#);
+    project.expect(1, &format!("{REGISTERS} --time-limit 7s --plan plan.json --set design=fills-up"));
+    assert_eq!(stall(&project), "writes never succeed again");
+    assert!(!project.read("store/latest/history.jsonl").contains("inject"));
+}

@@ -474,8 +474,11 @@ impl Monitor {
         });
         subjects.truncate(first_key + RETRIED_KEYS);
 
-        // The failure of a class that has never worked would prove least.
-        subjects.sort_by_key(|subject| self.classes[&subject.class].all.last_success.is_none());
+        // The failure of a class that need not work would prove least.
+        subjects.sort_by_cached_key(|subject| {
+            let whole = Subject { class: subject.class.clone(), scope: Scope::All };
+            self.failing(&whole).is_some_and(|suspect| !suspect.must_work)
+        });
         subjects
     }
 

@@ -181,7 +181,7 @@ fn extension(analysis: &Analysis, file: &TestFile) -> Option<String> {
     let limit = file.time_limit_ms as f64 / 1e3;
     // No round of an extension is shorter than a second, whereas any real run ends a moment after its limit.
     (took >= limit + 1.0).then(|| format!(
-        "extended:   from {limit} s to {took:.1} s, because not everything had been tested at the time limit\n"
+        "extended:   from {limit} s to {took:.1} s, to wait for the system or to test what was still missing\n"
     ))
 }
 

@@ -9,7 +9,7 @@ use super::stalls::set_aside_usual_retries;
 use super::suite::set_aside_leftovers;
 use super::{Reporter, RunResult, Test};
 use crate::check::analyze::{self, Analysis};
-use crate::check::rules;
+use crate::check::{rules, stalls};
 use crate::spec::rules::OF_COMMAND;
 use checkers::{Budget, Report, Verdict};
 use cluster::HarnessError;
@@ -71,7 +71,9 @@ pub(super) fn check(
     }
     warn_of_settings(context, &history, reporter);
 
-    let ran_to_its_end = complete && observed.early_violation.is_none();
+    // More clients would not help a system that is stuck.
+    let has_stall = analysis.reports.iter().any(|report| report.checker == stalls::NAME);
+    let ran_to_its_end = complete && observed.early_violation.is_none() && !has_stall;
     Ok(RunResult {
         test: Test { spec: context.resolved.reproducible(&context.faults), ..context.resolved.test.clone() },
         remark: if ran_to_its_end { too_slow(context, analysis.tally.calls) } else { None },

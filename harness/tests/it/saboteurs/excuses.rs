@@ -178,8 +178,8 @@ fn a_key_that_can_never_be_written_is_noticed() {
     project.replace("service.py", r#"== "read-only":"#, r#"== "read-only" and key not in self.numbers:"#);
     project.write("sabotage", "read-only");
     let said =
-        project.expect(2, &simulated(&format!("{RESTART} {REGISTER} --ops-per-key 6 --late-answers 0s"))).out;
-    assert!(said.contains("the system recovers"), "{said}");
+        project.expect(1, &simulated(&format!("{RESTART} {REGISTER} --ops-per-key 6 --late-answers 0s"))).out;
+    assert!(said.contains("writes never succeed again"), "{said}");
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn each_node_must_serve_custom_operations_again() {
     project.write("restart.json", r#"[["1500ms", "kill:n2"], ["2s", "repair:kill"]]"#);
     project.expect(0, &test);
     project.write("sabotage", "500");
-    assert!(project.expect(2, &test).out.contains("through n2"));
+    assert!(project.expect(1, &test).out.contains("through n2"));
 }
 
 #[test]

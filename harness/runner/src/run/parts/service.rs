@@ -14,8 +14,8 @@ use history::{Event, NodeId, ProcessId, Time};
 use nemesis::Executor;
 use std::time::Duration;
 
-/// How long the plan is postponed at a time.
-const STEP: Duration = Duration::from_millis(50);
+/// How long the plan is postponed at a time. The engine wakes up that often anyway.
+const STEP: Duration = POLL_INTERVAL;
 /// How long the load alone may end a wait, and how long a fault may then take to begin.
 const MOMENT: Duration = Duration::from_millis(500);
 /// A system is still starting if a class of calls has failed for this long, and has never succeeded.
@@ -217,8 +217,9 @@ impl<'r> AwaitService<'r> {
             && monitor.has_stalled(&suspect.subject, terms.patience, &state.clients.nodes);
         if has_stalled || is_too_long {
             self.watch.overdue = Some(Overdue { suspect, has_stalled });
-            state.service.has_given_up = self.ends_main_phase();
-            return false;
+            state.service.has_given_up = has_stalled;
+            // The main phase ends only after this iteration, in which the due fault must not begin.
+            return self.ends_main_phase();
         }
         if waited >= SUSPICION {
             state.service.calls_left.get_or_insert(0);
