@@ -13,7 +13,8 @@ pub const SEED: &str = include_str!("../seeds/stale-read.txt").trim_ascii();
 pub static SEEDS: LazyLock<String> = LazyLock::new(|| format!("{SEED}-{SEED}"));
 
 /// The options of the run, without its seed and its bug.
-pub const OPTIONS: [&str; 4] = ["--time-limit", "10s", "--nemesis-interval", "1s"];
+pub const OPTIONS: [&str; 6] =
+    ["--time-limit", "10s", "--nemesis-interval", "1s", "--nemesis", "partition,kill,pause,packets"];
 
 /// A much smaller run with stale reads, which is quickly shrunk.
 pub const SMALL: &str = "test raft --on sim --seed 1 --nodes 3 --time-limit 1s --rate 100 --bug stale-local-reads \
