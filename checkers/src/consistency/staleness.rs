@@ -8,14 +8,15 @@
 
 use crate::consistency::linearizable::OpExplainer;
 use crate::explanation::hints;
-use crate::{Budget, Checker, NEVER, Report};
-use history::{Call, History, Key, Outcome, Reply, Time, Value};
+use crate::{Anomaly, Budget, Checker, NEVER, Report};
+use history::{Call, FailReason, History, Key, Outcome, Reply, Time, Value};
 use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Measures how many newer writes the reads of registers missed, and how old the returned values were. The
-/// verdict is invalid only if a read exceeds one of the limits. No value may be written to a register twice.
+/// verdict is invalid only if a read exceeds one of the limits, which a value that was never written always does.
+/// No value may be written to a register twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Staleness {
     /// The number of newer writes that a read may miss, or `None` for no limit.
@@ -70,7 +71,8 @@ impl RegisterOps {
             };
             let write = Write { invoked: op.invoked as u32, returned };
             match (op.call, op.outcome) {
-                (Call::Read { .. }, Outcome::Ok(Reply::Read(value))) => {
+                (Call::Read { .. }, Outcome::Ok(Reply::Read(value)))
+                | (Call::Cas { .. }, Outcome::Fail(FailReason::Mismatch { found: value })) => {
                     registers.entry(key).or_default().reads.push((*value, write.invoked));
                 }
                 (Call::Write { value, .. } | Call::Cas { new: value, .. }, outcome) if !outcome.is_fail() => {
@@ -84,6 +86,17 @@ impl RegisterOps {
             }
         }
         registers
+    }
+
+    /// Finds the first read of a value that no call may have written.
+    fn garbage_read(&self, key: Key) -> Option<Anomaly> {
+        self.reads.iter().find_map(|(value, read)| {
+            let value = value.filter(|value| !self.by_value.contains_key(value))?;
+            let explanation = format!(
+                "A read of {key} returned {value}, but each write of it has failed, or there was none."
+            );
+            Some(Anomaly::new("garbage-read", key, explanation, [*read as usize]))
+        })
     }
 
     /// Finds the stale reads. For each read, counts the writes that were invoked after one event and returned
@@ -161,7 +174,11 @@ impl Checker for Staleness {
         let mut stale = Vec::new();
         let mut reads = 0;
         let mut repeated = 0;
+        let mut garbage = Vec::new();
         for (key, mut register) in RegisterOps::registers_by_key(history) {
+            if self.writes.is_some() || self.time.is_some() {
+                garbage.extend(register.garbage_read(key));
+            }
             if register.repeated {
                 repeated += 1;
             } else {
@@ -185,6 +202,9 @@ impl Checker for Staleness {
                     )
                 });
                 Report::invalid(self.name(), summary, vec![anomaly])
+            }
+            None if !garbage.is_empty() => {
+                Report::conclude(self.name(), garbage, None, "").with_results(history)
             }
             None if repeated > 0 => Report::unknown(
                 self.name(),
@@ -252,5 +272,26 @@ mod tests {
             assert_eq!(check(script, Some(0)).verdict, Verdict::Valid, "{script}");
         }
         assert_eq!(check("A:w1[0,1]; B:w1[2,3]; C:r1[4,5]", None).verdict, Verdict::Unknown);
+    }
+
+    #[test]
+    fn a_value_that_was_never_written_exceeds_each_limit() {
+        for script in ["A:w1[0,1]; B:r7[2,3]", "A:w1[0,1]; A:w7[2,3]!; B:r7[4,5]"] {
+            assert_eq!(check(script, Some(9)).anomalies[0].name, "garbage-read", "{script}");
+            assert_eq!(check(script, None).verdict, Verdict::Valid, "{script}");
+        }
+    }
+
+    #[test]
+    fn the_value_that_a_failed_compare_and_set_has_found_is_a_read() {
+        let history = text::parse("A:w1[0,1]; A:w2[2,3]; B:cas(2,3)[4,5]!").unwrap();
+        for (found, verdict) in [(2, Verdict::Valid), (1, Verdict::Invalid)] {
+            let history = crate::testing::edited(&history, |_, event| {
+                if let history::Event::Complete { outcome: Outcome::Fail(reason), .. } = event {
+                    *reason = FailReason::Mismatch { found: Some(Value(found)) };
+                }
+            });
+            assert_eq!(Staleness { writes: Some(0), time: None }.report(&history).verdict, verdict);
+        }
     }
 }

@@ -65,6 +65,7 @@ fn run(text: &str) -> History {
                 None => events_of(&script(&line.replace(", ", "; "))),
             },
         };
+        millis += 1;
         timed.extend(events.into_iter().map(|event| (millis, event)));
     }
     at_millis(timed)
