@@ -182,9 +182,14 @@ fn run(
         unfinished = sweep.shrink(&results, &mut triage, open_untrusted, &stop, &progress);
     }
     triage.recognise(&results);
-    let interruption = format!("a signal has ended the sweep; continue with --resume {directory}");
-    let promises =
-        Evidence::new(plan, &results, &triage.known).promises(is_interrupted.then_some(interruption));
+    let missing = match &failure {
+        Some(_) => Some("an error has ended the sweep".to_owned()),
+        None if is_interrupted => {
+            Some(format!("a signal has ended the sweep; continue with --resume {directory}"))
+        }
+        None => None,
+    };
+    let promises = Evidence::new(plan, &results, &triage.known).promises(missing);
     let exit = exit_code(&promises, &results);
 
     // Print and store the results, and warn of the work that is left for `--resume`.

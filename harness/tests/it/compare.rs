@@ -305,7 +305,7 @@ fn a_baseline_runs_its_own_scenario_again_without_the_file() {
     let again = "compare raft --baseline before.json --runs 1";
     project.expect(0, again);
     project.expect(1, &format!("{again} --bug reads-without-quorum"));
-    assert!(project.shell("cat store/compare-*/junit.xml").contains("<failure message=\"invalid: "));
+    assert!(project.shell("cat store/compare.xml").contains("<failure message=\"invalid: "));
 
     // Earlier versions did not store the steps.
     let mut before = json_file(&project.path("before.json"));

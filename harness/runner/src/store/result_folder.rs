@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime};
 
 /// The results of a comparison.
 pub const COMPARISON: Kind =
-    Kind { name: "compare", files: &["compare.json", "compare.html", "compare.csv"] };
+    Kind { name: "compare", files: &["compare.json", "compare.html", "compare.csv", "compare.xml"] };
 /// The results of regression tests.
 pub const REGRESSIONS: Kind = Kind { name: "regressions", files: &["regressions.xml", "regressions.html"] };
 

@@ -1,4 +1,4 @@
-//! Shows a comparison: as text, as a page, and as CSV.
+//! Shows a comparison: as text, as a page, as CSV, and for JUnit.
 
 mod axis;
 mod chart;
@@ -17,13 +17,10 @@ use matrix::Summary;
 use runner::check::promises::Promises;
 use runner::report::junit::{self, Suite};
 use runner::report::promises;
-use runner::store::files;
 use runner::store::result_folder::ResultFolder;
 
 /// The width at which notes are wrapped.
 const NOTE_WIDTH: usize = 130;
-/// The file in the folder of a comparison with its promises for CI systems.
-const JUNIT_FILE: &str = "junit.xml";
 
 /// Returns the first row of a table: the text of its corner, and the names of the columns.
 fn heads(comparison: &Comparison, corner: &str) -> (String, Vec<String>) {
@@ -87,12 +84,9 @@ pub fn write(
     let json = serde_json::to_string_pretty(comparison)
         .map_err(|error| HarnessError::new("write the comparison", error))?;
     let csv = csv(comparison);
-    folder.publish(&[json, page::html(comparison, promised, &csv), csv])?;
-
-    let suite =
-        Suite { name: "comparison".to_owned(), seconds: None, cases: promises::cases("promises", promised) };
-    files::replace(&folder.path, JUNIT_FILE, junit::document(&[suite]))
-        .map_err(|why| HarnessError::new(format!("write {}", folder.path.join(JUNIT_FILE).display()), why))
+    let cases = promises::cases("promises", promised);
+    let junit = junit::document(&[Suite { name: "comparison".to_owned(), seconds: None, cases }]);
+    folder.publish(&[json, page::html(comparison, promised, &csv), csv, junit])
 }
 
 /// Returns a text as a field of CSV.
