@@ -131,6 +131,7 @@ fn a_raft_with_two_leaders_in_a_term_fails_the_workload_election() {
 fn a_scenario_tells_a_torn_commit_from_a_late_write_before_it_overwrites_them() {
     // This copy has no records, and its reads return the old value of a key that is in doubt.
     let project = two_phase_commit();
+    project.replace("twopc.toml", "rw = ", "# ");
     project.replace("twopc.toml", "ledger = ", "# ");
     project.replace("twopc.toml", "\"atomic\"", "\"all-or-nothing\"");
     project.replace(
