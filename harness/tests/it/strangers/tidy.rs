@@ -22,7 +22,7 @@ const GUARDED: [&str; 14] = [
 ];
 
 /// What may open files itself, and why that is safe.
-const EXEMPT: [(&str, &str); 9] = [
+const EXEMPT: [(&str, &str); 10] = [
     ("runner/src/store/files.rs", "it is the one place"),
     ("runner/src/store/masking.rs", "it changes the run that has just ended, and skips links"),
     (
@@ -33,6 +33,7 @@ const EXEMPT: [(&str, &str); 9] = [
     ("runner/src/check/rules/progress.rs", "it reads the run in progress"),
     ("runner/src/check/rules/look.rs", "it belongs to commands that need consent"),
     ("runner/src/check/rules/operations.rs", "it writes into a temporary directory"),
+    ("runner/src/check/stalls/machine.rs", "it reads only /proc/loadavg"),
     ("explore/src/steps", "it writes into the runs that it has just made"),
     ("explore/src/sweep/kubernetes", "it works in pods, in new directories, and in a sweep that was vetted"),
 ];
