@@ -88,9 +88,9 @@ fn a_fault_that_only_the_seed_chose_need_not_take_effect() {
 fn default_faults_that_the_cluster_cannot_take_are_left_out_and_named() {
     let store = TempDir::new().unwrap();
     for (system, nodes, line, reason) in [
-        ("viewstamped", 2, "VALID under partition, pause, packets", "no majority of 2 nodes"),
-        ("raft", 1, "VALID under kill, pause", "a single node has no links"),
-        ("three-phase", 3, "VALID under kill", "documents to tolerate"),
+        ("viewstamped", 2, "VALID under partition, pause, packets, clock", "no majority of 2 nodes"),
+        ("raft", 1, "VALID under kill, crash, pause, clock", "a single node has no links"),
+        ("three-phase", 3, "VALID under kill, crash", "documents to tolerate"),
     ] {
         let ended = simulate(system, &format!("--nodes {nodes} --seed 1"), store.path());
         assert_eq!((ended.code, verdict_line(&ended)), (Some(0), line));
