@@ -1,6 +1,7 @@
 //! The runs that a sweep adds for the promises that its seeds have left open: the plain tests of guarantees,
 //! and further attempts at classic scenarios that have not come about.
 
+use super::plan::SweepPlan;
 use super::promises::Evidence;
 use super::results::{self, as_recorded};
 use super::{Limits, NumberedTest, Shared, Sweep};
@@ -36,13 +37,42 @@ impl Sweep {
         for index in evidence.open_scenarios() {
             runs.extend(state.scenarios.attempts(index).find(is_new));
         }
+        runs.extend(self.plain_tests(plan, evidence.open_guarantees())?.into_iter().filter(is_new));
+        Ok(runs)
+    }
+
+    /// Returns the plain tests of the guarantees that are open now. Pods get their tests only once, so they run
+    /// these even if their seeds make that needless.
+    ///
+    /// # Errors
+    /// If the results cannot be read.
+    pub(super) fn plain_tests_for_pods(&self) -> Result<Vec<NumberedTest>, HarnessError> {
+        let Some(plan) = &self.plan else { return Ok(Vec::new()) };
+        let mut lines = results::read(&self.directory)?;
+        lines.retain(|line| !line.is_error());
+        let mut runs = self.plain_tests(plan, Evidence::new(plan, &lines, &self.known).open_guarantees())?;
+        runs.retain(|run| {
+            let recorded = as_recorded(&run.words);
+            lines.iter().all(|line| line.test != recorded)
+        });
+        Ok(runs)
+    }
+
+    /// Returns the plain tests of the guarantees with these indices, except for those that the seeds run.
+    fn plain_tests(
+        &self,
+        plan: &SweepPlan,
+        guarantees: BTreeSet<usize>,
+    ) -> Result<Vec<NumberedTest>, HarnessError> {
         let seed = ["--seed".to_owned(), plan.seeds()?.start().to_string()];
-        for index in evidence.open_guarantees() {
+        let mut runs = Vec::new();
+        for index in guarantees {
             let test = &plan.guarantees[index].test;
-            let run = NumberedTest { number: self.first_added + index, words: [&test[..], &seed].concat() };
-            // The seeds run a test that is a combination of the plan.
-            if !self.specs.contains_key(test) && is_new(&run) {
-                runs.push_back(run);
+            if !self.specs.contains_key(test) {
+                runs.push(NumberedTest {
+                    number: self.first_added + index,
+                    words: [&test[..], &seed].concat(),
+                });
             }
         }
         Ok(runs)

@@ -425,6 +425,7 @@ impl Sweep {
     fn is_over(&self, state: &Shared, limits: Limits, begun: Instant, stop: &AtomicBool) -> bool {
         // A search would spend its whole budget on a system that never starts.
         let is_hopeless = self.guidance.is_some()
+            && state.errors > 0
             && state.errors == state.done
             && state.errors >= ERRORS_PER_COMBINATION * self.specs.len();
         stop.load(Ordering::Relaxed)

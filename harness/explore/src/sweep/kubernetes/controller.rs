@@ -64,6 +64,7 @@ pub(super) fn run(
     job.write(&sweep.directory)?;
 
     let mut shared = sweep.shared()?;
+    shared.left.extend(sweep.plain_tests_for_pods()?);
     let left = shared.left.drain(..).map(|test| (test.number, passwords::hide(&test.words))).collect();
     let state = Mutex::new(State { shared, left, served: BTreeSet::new(), ended: BTreeSet::new() });
     let controller = Controller {
@@ -87,7 +88,9 @@ pub(super) fn run(
 
     let State { mut shared, left, .. } = controller.state.into_inner();
     let left = left.into_iter().map(|(number, words)| NumberedTest { number, words });
-    shared.left = left.filter(|test| shared.is_wanted(&test.words, sweep.max_anomalies)).collect();
+    shared.left = left
+        .filter(|test| test.number < sweep.first_added && shared.is_wanted(&test.words, sweep.max_anomalies))
+        .collect();
     // Ctrl-C also ends kubectl.
     if let Err(error) = ended
         && !stop.load(Ordering::Relaxed)
@@ -413,6 +416,7 @@ impl<'c> Controller<'c> {
         });
         let time_budget = self.limits.time_budget.map(|budget| budget.saturating_sub(self.begun.elapsed()));
         Assignment {
+            first_added: self.sweep.first_added,
             max_anomalies: self.sweep.max_anomalies,
             tests: tests.map(|(number, test)| (*number, test.clone())).collect(),
             limits: Limits { jobs: Some(self.job.threads), time_budget, ..self.limits },

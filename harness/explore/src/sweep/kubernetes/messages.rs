@@ -25,6 +25,8 @@ const CHUNK: u64 = 1 << 16;
 pub struct Assignment {
     /// The tests of the part that have no result, with their numbers, and without passwords.
     pub tests: Vec<(usize, Vec<String>)>,
+    /// The number from which on tests are those that the sweep has added to its seeds.
+    pub first_added: usize,
     pub max_anomalies: u32,
     pub limits: Limits,
     pub working_directory: PathBuf,

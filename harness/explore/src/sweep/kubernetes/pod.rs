@@ -95,12 +95,16 @@ impl Part {
     /// # Errors
     /// If the results cannot be written.
     pub fn new(directory: &Path, assignment: Assignment, specs: Specs) -> Result<Part, HarnessError> {
-        let Assignment { tests, max_anomalies, limits, corpus, .. } = assignment;
+        let Assignment { tests, first_added, max_anomalies, limits, corpus, .. } = assignment;
+        let added = tests.iter().filter(|(number, _)| *number >= first_added);
+        let added: BTreeSet<&[String]> = added.map(|(_, test)| results::combination(test)).collect();
+        let (added_specs, specs): (Specs, Specs) =
+            specs.into_iter().partition(|(words, _)| added.contains(words.as_slice()));
         let sweep = Sweep {
             scenarios: Default::default(),
             plan: None,
-            added_specs: Default::default(),
-            first_added: 0,
+            added_specs,
+            first_added,
             known: Default::default(),
             directory: directory.to_owned(),
             file: ResultsFile::open(directory)?,
