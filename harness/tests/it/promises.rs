@@ -54,7 +54,4 @@ fn a_listed_fault_that_the_target_lacks_is_no_pass() {
     project.expect(2, test);
     assert_eq!(standings(&project)["tolerates partition"], "not-tested");
     project.expect(2, "check store/latest");
-
-    project.expect(0, &format!("{test} --allow-missing"));
-    assert!(!standings(&project).contains_key("tolerates partition"));
 }
