@@ -182,12 +182,15 @@ fn other_bugs_are_named_and_a_run_that_sees_nothing_is_unknown() {
 
 #[test]
 fn a_run_that_ends_before_a_difference_is_confirmed_is_unknown() {
-    let options = json!({"writes": ["POST /{{ space }}/deposit"], "reads": ["GET /{{ space }}"]});
-    let time_limit = Duration::from_secs(1);
+    let writes = ["deposit", "double", "withdraw"].map(|name| format!("POST /{{{{ space }}}}/{name}"));
+    let options = json!({"writes": writes, "reads": ["GET /{{ space }}"]});
+    let time_limit = Duration::from_secs(3);
+    let mut pairs = 0;
     let mut bank = Bank { bug: "none", balances: BTreeMap::new(), wrong: BTreeSet::new(), rng: Rng::new(1) };
     let mut first_race = None;
     let (report, history) = serve(options, time_limit, 1, |requests, now| {
-        if now > Time::ZERO + time_limit / 2 {
+        pairs += usize::from(requests.len() == 2);
+        if pairs > 25 {
             bank.bug = "race";
         }
         let answers = bank.answer(requests);

@@ -13,11 +13,15 @@ use crate::{Context, Generator, GeneratorStep, Settings};
 use history::{Call, Event, NodeId, Outcome, ProcessId, Rng, Time};
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 /// Is added to keys and unique numbers, so that they are new. The sum fits into 32 bits with a sign.
 const OFFSET: i64 = 1_500_000_000;
 /// The number of recent keys that are tried before new ones. A system may have a fixed set of keys.
 const RECENT_KEYS: usize = 40;
+/// The least number of calls for a system that serves nothing. The engine pauses between them while a system
+/// starts, so the time may be over after a few.
+const LEAST_CALLS: usize = 60;
 
 /// Makes operations until each that has succeeded in the main phase has done so again, and then the final
 /// operations.
@@ -35,6 +39,10 @@ pub(super) struct Recovery {
     /// The number of calls in the stage `Trying`, which selects the next node.
     calls: usize,
     recent_keys: VecDeque<Json>,
+    /// How long calls are made. The time begins anew when the first of them succeeds.
+    time_limit: Duration,
+    began: Option<Time>,
+    has_served: bool,
 }
 
 enum Stage {
@@ -60,6 +68,9 @@ impl Recovery {
         Recovery {
             workload: workload.clone(),
             final_operations,
+            time_limit: settings.time_limit,
+            began: None,
+            has_served: false,
             stage: Stage::MainPhase { settings, keys, rng: Box::new(rng) },
             has_fault: false,
             awaited: BTreeSet::new(),
@@ -93,7 +104,8 @@ impl Recovery {
         }
         let mut calls = OwnCalls::new(operations, OFFSET);
         calls.first_keys = std::mem::take(&mut self.recent_keys);
-        self.stage = Stage::Trying(main_phase(calls, keys, &settings, &rng));
+        let endless = Settings { time_limit: Duration::from_secs(24 * 3600), ..settings };
+        self.stage = Stage::Trying(main_phase(calls, keys, &endless, &rng));
     }
 
     fn has_recovered(&self) -> bool {
@@ -123,6 +135,9 @@ impl Recovery {
                 self.awaited_nodes.insert(node);
             }
         } else {
+            if !std::mem::replace(&mut self.has_served, true) {
+                self.began = None;
+            }
             self.awaited.remove(&name);
             self.awaited_nodes.remove(&node);
         }
@@ -141,7 +156,10 @@ impl Generator for Recovery {
             if context.free.len() as u32 != context.workers {
                 return GeneratorStep::Wait(Time::NEVER);
             }
-            let step = if has_recovered { GeneratorStep::Done } else { calls.next(context) };
+            let began = *self.began.get_or_insert(context.now);
+            let is_over =
+                context.now >= began + self.time_limit && (self.has_served || self.calls >= LEAST_CALLS);
+            let step = if has_recovered || is_over { GeneratorStep::Done } else { calls.next(context) };
             match step {
                 GeneratorStep::Call { process, call, .. } => {
                     self.calls += 1;

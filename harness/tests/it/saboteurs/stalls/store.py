@@ -3,7 +3,7 @@
 A design of the form `WHAT HOW [until-kill]` stalls from the third second on, without any fault:
 
     WHAT        `writes`, `reads`, `key` (the writes of one key) or `node` (all requests to n2)
-    HOW         `hang` or `fail`
+    HOW         `hang` or `fail`, also with an s
     until-kill  A restart cures the stall. Otherwise it lasts for ever.
 
 The other designs are sound:
@@ -86,7 +86,7 @@ class Store:
 
     def admit(self, key: str, is_write: bool) -> None:
         if self.is_stalled(key, is_write):
-            raise Hangs() if "hang" in self.design else Refused(503)
+            raise Hangs() if self.design[1] in ("hang", "hangs") else Refused(503)
         warms_up = self.design == ["warm-up"] or (self.design == ["slow-restart"] and self.was_restarted)
         if not self.is_serving or (warms_up and time.time() < self.started + 40):
             raise Refused(503)
