@@ -126,7 +126,7 @@ impl Steps {
     }
 }
 
-/// Returns whether the last write before a call was not acknowledged, so that the call may have either result.
+/// Returns whether the last write before a call was not acknowledged, which leaves its result open.
 fn follows_uncertain_write(call: &Op<'_>, history: &History) -> bool {
     let earlier = history.ops().filter(|op| op.invoked < call.invoked && !op.call.is_read());
     let last = earlier.filter(|op| op.call.key() == call.call.key()).last();
