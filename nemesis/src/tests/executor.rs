@@ -142,7 +142,7 @@ fn a_strike_hits_once_at_the_nth_message_of_its_role_after_its_time() {
 
 #[test]
 fn a_fault_follows_the_first_acknowledgement_after_it_is_due() {
-    let mut executor = executor(vec![step(Time::from_millis(5), "kill@acknowledged")]);
+    let mut executor = executor(vec![step(Time::from_millis(5), "kill:subject@acknowledged")]);
     executor.acknowledge(NodeId(1));
     assert_eq!(actions(&mut executor, 5, &[], &[]), []);
     assert_eq!(actions(&mut executor, 6, &[], &[]), []);

@@ -66,8 +66,9 @@ impl DefaultFaults {
 
     /// Leaves out the faults that wait for an acknowledgement, if the workload makes no writes.
     pub fn fit_to(&mut self, workload: &Workload) {
-        self.has_writes &=
-            workload.name != workloads::own::NONE && workload.calls.iter().any(|kind| !READS.contains(kind));
+        // A workload of custom operations lists no kinds of calls.
+        let only_reads = !workload.calls.is_empty() && workload.calls.iter().all(|kind| READS.contains(kind));
+        self.has_writes &= workload.name != workloads::own::NONE && !only_reads;
     }
 
     /// Returns whether a fault of this kind is listed.
