@@ -41,7 +41,7 @@ impl TornCommit {
     pub fn keys_to_read_again(history: &History) -> BTreeMap<Key, NodeId> {
         let mut keys = BTreeMap::new();
         let Ok(evidence) = Evidence::of(history) else { return keys };
-        if evidence.undisturbed_since(usize::MAX) == Time::NEVER {
+        if evidence.has_unrepaired_obstacle() {
             return keys;
         }
         for txn in evidence.transactions() {
@@ -78,7 +78,8 @@ impl Checker for TornCommit {
         let mut partly_read = 0;
         for txn in evidence.transactions() {
             anomalies.extend(evidence.anomaly(&txn));
-            if txn.present.iter().any(|write| evidence.is_final(&write.sighting.last))
+            if !txn.op.outcome.is_fail()
+                && txn.present.iter().any(|write| evidence.is_final(&write.sighting.last))
                 && !txn.missing.iter().any(|write| evidence.is_final(&write.read))
             {
                 complete += 1;
@@ -111,6 +112,7 @@ fn summary(visible: usize, partly_read: usize) -> String {
 /// A history, with the indexes that the check needs.
 struct Evidence<'h> {
     history: &'h History,
+    writers: Writers<'h>,
     reads: Reads<'h>,
     /// The faults that may keep a participant from learning a decision.
     obstacles: Vec<FaultSpan<'h>>,
@@ -163,7 +165,8 @@ impl<'h> Evidence<'h> {
     /// If a value was written to a key twice.
     fn of(history: &'h History) -> Result<Evidence<'h>, String> {
         let mut writers = Writers::new();
-        for op in history.ops() {
+        // A client may try a failed transaction again with the same values.
+        for op in history.ops().filter(|op| !op.outcome.is_fail()) {
             for (key, value) in written(&op) {
                 if writers.insert((key, value), op).is_some() {
                     return Err(format!(
@@ -175,7 +178,7 @@ impl<'h> Evidence<'h> {
         let mut obstacles = fault_spans(history);
         obstacles.retain(|span| !span.is_skipped() && !only_delays(span.fault));
         let reads = Reads::of(history, &writers);
-        Ok(Evidence { history, reads, obstacles, final_start: final_reads_start(history) })
+        Ok(Evidence { history, writers, reads, obstacles, final_start: final_reads_start(history) })
     }
 
     fn transactions(&self) -> impl Iterator<Item = Transaction<'h>> {
@@ -205,6 +208,15 @@ impl<'h> Evidence<'h> {
     fn undisturbed_since(&self, event: usize) -> Time {
         let begun = self.obstacles.iter().filter(|span| span.requested_at < event);
         begun.map(|span| span.effects_end(self.history)).fold(Time::ZERO, Time::max)
+    }
+
+    /// Returns whether an obstacle is in force at the end, and its repair was not even requested. A repair of
+    /// links has its result only when they have carried traffic again.
+    fn has_unrepaired_obstacle(&self) -> bool {
+        self.obstacles.iter().filter(|span| span.ended.is_none()).any(|span| {
+            let repair = Event::Inject(Box::new(span.fault.repair()));
+            self.history.entries()[span.requested_at..].iter().all(|entry| entry.event != repair)
+        })
     }
 
     /// Returns whether a read began when the patience with a commit was over. The event `effect` has shown
@@ -280,7 +292,8 @@ impl<'h> Evidence<'h> {
     fn aborted_read(&self, txn: &Transaction<'_>) -> Option<Anomaly> {
         written(&txn.op).into_iter().find_map(|(key, value)| {
             let read = self.reads.sightings.get(&(key, value))?.last;
-            if Some(read.op.invoked) < txn.op.completed && !self.is_final(&read) {
+            let overlaps = Some(read.op.invoked) < txn.op.completed && !self.is_final(&read);
+            if overlaps || self.writers.contains_key(&(key, value)) {
                 return None;
             }
             let name = self.name_of(&read);

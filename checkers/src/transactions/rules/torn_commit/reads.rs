@@ -8,7 +8,7 @@
 use history::{Call, History, Key, Mop, MopResult, Op, Outcome, Reply, Value};
 use std::collections::BTreeMap;
 
-/// The transaction that wrote each value to each key.
+/// The transaction that wrote each value to each key, or may have.
 pub type Writers<'h> = BTreeMap<(Key, Value), Op<'h>>;
 
 /// A read of one key by a successful transaction.

@@ -47,7 +47,7 @@ fn a_transaction_is_visible_as_a_whole() {
     }
 }
 
-/// Returns the history of a script in which the lines `wait SECONDS`, `cut`, `repair` and `final` may occur.
+/// Returns the history of a script in which the lines `wait SECONDS`, `cut`, `begin repair`, `repair` and `final` may occur.
 fn run(text: &str) -> History {
     let cut = Fault::Cut { links: vec![Link::between(NodeId(1), NodeId(2))], shape: "a link".into() };
     let mut millis = 0;
@@ -56,6 +56,7 @@ fn run(text: &str) -> History {
         let events = match line {
             "cut" => fault_events(cut.clone(), installed()).to_vec(),
             "repair" => fault_events(Fault::Repair { kind: FaultKind::Partition }, installed()).to_vec(),
+            "begin repair" => vec![Event::Inject(Box::new(cut.repair()))],
             "final" => vec![Event::Phase(Phase::Final)],
             _ => match line.strip_prefix("wait ") {
                 Some(seconds) => {
@@ -89,6 +90,7 @@ fn a_read_before_the_end_counts_unless_the_missing_write_may_have_been_late() {
         ("A txn w1=3 w2=4 ?; B txn r1=3 r2=2; B txn r1=1; wait 60; B txn r2=2", ""),
         ("A txn w1=3 w2=4 ! (, B txn r1=3, A )", ""),
         ("A txn w1=3 w2=4 !; B txn r1=3", "aborted read"),
+        ("A txn w1=3 w2=4 !; A txn w1=3 w2=4; B txn r1=3", ""),
         ("B txn r1=2", "garbage-read"),
     ] {
         let text = format!("C txn w1=1 w2=2; {middle}; C txn w1=5 w2=6; final; B txn r1=5 r2=6");
@@ -111,6 +113,7 @@ fn keys_are_read_again_until_a_missing_write_has_arrived_or_is_certainly_lost() 
         ("B txn r1=3 r2=2; C txn w2=5; B txn r2=5", 0),
         ("cut; B txn r1=3 r2=2", 0),
         ("cut; B txn r1=3 r2=2; repair", 2),
+        ("cut; B txn r1=3 r2=2; begin repair", 2),
     ] {
         let history = run(&format!("C txn w1=1 w2=2; A txn w1=3 w2=4 ?; {rest}"));
         assert_eq!(TornCommit::keys_to_read_again(&history).len(), count, "{rest}");
