@@ -38,7 +38,7 @@ pub struct Extension<'r> {
     outcomes: BTreeMap<CallName, OutcomeCount>,
 }
 
-/// What comes next in the overtime. The last three stages make one round.
+/// What comes next in the overtime. The last four stages make one round.
 #[derive(Clone, Copy)]
 enum Stage {
     /// The faults are repeated until each test suite has ended once.
@@ -49,6 +49,8 @@ enum Stage {
     Repair,
     /// The system gets time to recover, at most until `limit`. Then the lacking faults are planned again.
     AwaitRecovery { limit: Time },
+    /// A change of the members gets time to complete, at most until `limit`.
+    AwaitMembers { limit: Time },
 }
 
 impl<'r> Extension<'r> {
@@ -96,7 +98,7 @@ impl<'r> Extension<'r> {
         }
         self.outcomes
             .iter()
-            .any(|(name, count)| !count.has_success() || self.rounds.needs_answers && count.is_too_few(name))
+            .any(|(name, count)| !count.has_success() || self.rounds.has_servers && count.is_too_few(name))
     }
 }
 
@@ -153,8 +155,18 @@ impl Part for Extension<'_> {
                     if self.needs_round(state) {
                         let (plan, duration) = self.rounds.faults(state.plan_time(executor), &self.tested());
                         executor.append(plan);
-                        return Ok(Overtime::Until(state.now() + duration));
+                        let end = state.now() + duration;
+                        self.stage = Stage::AwaitMembers { limit: end + state.config.heal };
+                        return Ok(Overtime::Until(end));
                     }
+                }
+                Stage::AwaitMembers { limit } => {
+                    let is_changing =
+                        state.faults.in_progress > 0 && self.rounds.awaits_members(&self.tested());
+                    if is_changing && state.now() < limit && goes_on {
+                        return Ok(Overtime::Until(state.now() + POLL_INTERVAL));
+                    }
+                    self.stage = Stage::DecideOnRound;
                 }
             }
         }

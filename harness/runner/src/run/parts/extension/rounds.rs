@@ -35,8 +35,8 @@ pub struct Rounds {
     rng: Rng,
     /// The number of rounds so far.
     rounds: usize,
-    /// Whether the verdict would be unknown if a kind of operation were hardly ever answered.
-    pub needs_answers: bool,
+    /// Whether the nodes are servers. The verdict is then unknown if a kind of operation is hardly ever answered.
+    pub has_servers: bool,
     /// Whether each kind of fault must take effect. A search does not require that, and saves the time.
     pub needs_faults: bool,
     /// The steps that were added to the plan.
@@ -45,13 +45,13 @@ pub struct Rounds {
 
 impl Rounds {
     /// Prepares the extension of a run whose plan was drawn from `schedule`.
-    pub fn new(schedule: Schedule, reports_leader: bool, needs_answers: bool, rng: Rng) -> Rounds {
+    pub fn new(schedule: Schedule, reports_leader: bool, has_servers: bool, rng: Rng) -> Rounds {
         Rounds {
             schedule,
             reports_leader,
             rng,
             rounds: 0,
-            needs_answers,
+            has_servers,
             needs_faults: true,
             steps: Vec::new(),
         }
@@ -85,7 +85,8 @@ impl Rounds {
     pub fn repetition(&mut self, at: Time, duration: Duration) -> Plan {
         let timing = Timing { start: Duration::ZERO, ..self.schedule.timing };
         let schedule = Schedule { timing, ..self.schedule.clone() };
-        self.draw(&schedule, at, duration, &format!("repetition at {}", self.steps.len()))
+        let plan = self.draw(&schedule, at, duration, &format!("repetition at {}", self.steps.len()));
+        self.add(plan)
     }
 
     /// Returns the faults of a round from the time `at` on, and its duration. There are none if only
@@ -112,23 +113,58 @@ impl Rounds {
         let timing = Timing { lasting: self.schedule.timing.lasting, ..Timing::default() };
         let order = Order { paced: self.schedule.order.paced, ..Order::default() };
         let schedule = Schedule { timing, order, ..Schedule::new(lacking, interval) };
-        (self.draw(&schedule, at, duration, &format!("round {}", self.rounds)), duration)
+        let mut plan = self.draw(&schedule, at, duration, &format!("round {}", self.rounds));
+        if self.awaits_members(tested) {
+            keep_first_change(&mut plan);
+        }
+        (self.add(plan), duration)
+    }
+
+    /// Returns whether servers have yet to complete a change of their members. That may take longer than a
+    /// round, which then waits for it.
+    pub fn awaits_members(&self, tested: &Tested) -> bool {
+        let mut changes = self.schedule.faults.iter().filter(|fault| fault.intent.kind == FaultKind::Members);
+        self.has_servers && changes.any(|fault| self.is_lacking(fault, tested))
     }
 
     fn is_lacking(&self, fault: &Request, tested: &Tested) -> bool {
         self.needs_faults && tested.lacks(fault)
     }
 
-    fn draw(&mut self, schedule: &Schedule, at: Time, duration: Duration, stream: &str) -> Plan {
+    fn draw(&self, schedule: &Schedule, at: Time, duration: Duration, stream: &str) -> Plan {
         let mut plan = schedule.draw_repeated(duration, self.rng.split(stream), usize::MAX);
         for step in plan.0.iter_mut() {
             step.at = Time(at.0 + step.at.0);
         }
-        self.add(if self.reports_leader { plan } else { plan.without_leaders() })
+        if self.reports_leader { plan } else { plan.without_leaders() }
     }
 
     fn add(&mut self, plan: Plan) -> Plan {
         self.steps.extend(plan.0.iter().cloned());
         plan
+    }
+}
+
+/// Removes the repairs of the members and all their changes but the first, because each would cut it short.
+fn keep_first_change(plan: &mut Plan) {
+    let mut is_first = true;
+    plan.0.retain(|step| step.action.kind() != FaultKind::Members || std::mem::take(&mut is_first));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_cuts_a_change_of_the_members_of_servers_short() {
+        let tested =
+            Tested { kinds: BTreeSet::new(), after_acknowledgement: BTreeSet::new(), has_lucky_cut: false };
+        let steps = |has_servers| {
+            let schedule = Schedule::new(vec![Request::any(FaultKind::Members)], Duration::from_secs(5));
+            let mut rounds = Rounds::new(schedule, true, has_servers, Rng::new(1));
+            rounds.faults(Time::ZERO, &tested).0.0
+        };
+        assert!(matches!(&steps(true)[..], [change] if !change.action.is_repair()));
+        assert!(steps(false).iter().any(|step| step.action.is_repair()));
     }
 }
