@@ -186,7 +186,7 @@ fn a_power_cut_of_nodes_without_files_is_doubtful() {
     let project = Project::of_script(&format!("#!/bin/sh\n{SHELL_ECHO}"));
     let line = "maelstrom test -w echo --bin node --node-count 2 --rate 20 --time-limit 4 --seed 1";
     // A node that is down sends no echo, which this workload does not allow.
-    let expected = ["had nothing to act on", "doubtful:   "];
+    let expected = ["had nothing to act on", "doubtful: "];
     project.expect_words(1, &format!("{line} --nemesis-interval 1 --nemesis crash"), &expected);
 }
 
