@@ -310,8 +310,11 @@ fn summary_text(
     if let Some((_, mistake)) = analysis.reports.iter().find_map(split_likely_mistake) {
         let _ = writeln!(page, "Likely mistake: {mistake}.\n");
     }
-    page += &super::promises::of_run(analysis);
-    let _ = writeln!(page, "\n{}{after_verdict}\n", colored(analysis.verdict));
+    // The failures of a suite are all that its author looks for, and they should fit on one screen.
+    if analysis.first_anomaly().and_then(Failure::of).is_none() {
+        let _ = writeln!(page, "{}", super::promises::of_run(analysis));
+    }
+    let _ = writeln!(page, "{}{after_verdict}\n", colored(analysis.verdict));
     page
 }
 
