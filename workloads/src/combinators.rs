@@ -110,8 +110,8 @@ struct Attempts {
     call: Call,
     /// The number of attempts so far.
     number: u32,
-    /// The worker that has made the last attempt.
-    worker: Option<u32>,
+    /// The workers that have made an attempt since all of them had made one.
+    workers: Vec<u32>,
     /// The nodes that have received an attempt in this round. A round ends when all have received one.
     tried: BTreeSet<NodeId>,
 }
@@ -122,7 +122,10 @@ struct Route {
     node: Option<NodeId>,
 }
 
-/// The maximum number of attempts of a call on each node.
+/// So many attempts of a call, which take about 1.5 s, go to the usual node of any client. Most failures are over
+/// by then. Later attempts wait for the nodes that are left.
+const QUICK_ATTEMPTS: u32 = 6;
+/// The maximum number of attempts of a call, for each node.
 const ROUNDS: u32 = 4;
 /// The number of nodes for which the pauses are meant. A larger cluster gets shorter pauses, so that a round
 /// takes no longer. A smaller one gets as many attempts as a cluster of this size.
@@ -133,9 +136,10 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// When no call has succeeded for this long, the generator gives up: the cluster is unavailable.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 
-/// Returns a generator that makes each of `calls` until it succeeds. The attempts of a call go to all nodes in
-/// turn, also to those without a client, because only the leader may answer. It gives up a call after four
-/// attempts on each node, but at least 20, and all calls after 30 seconds without any success.
+/// Returns a generator that makes each of `calls` until it succeeds. If a call keeps failing, its attempts go to
+/// all nodes in turn, also to those without a client, because only the leader may answer. It gives up a call
+/// after four times as many attempts as there are nodes, but at least 20, and all calls after 30 seconds
+/// without any success.
 pub fn until_ok(calls: impl IntoIterator<Item = Call>) -> UntilOk {
     let mut generator = UntilOk {
         waiting: VecDeque::new(),
@@ -156,8 +160,10 @@ pub fn until_ok(calls: impl IntoIterator<Item = Call>) -> UntilOk {
 impl UntilOk {
     /// Adds a call after those that are waiting.
     pub(crate) fn add(&mut self, call: Call) {
-        self.waiting
-            .push_back((Attempts { call, number: 0, worker: None, tried: BTreeSet::new() }, Time::ZERO));
+        self.waiting.push_back((
+            Attempts { call, number: 0, workers: Vec::new(), tried: BTreeSet::new() },
+            Time::ZERO,
+        ));
     }
 
     /// Returns the route of the next attempt of a call, with workers in round-robin order; `None` if the clients
@@ -165,11 +171,12 @@ impl UntilOk {
     /// are free most of the time.
     fn next_route(&self, call: &Attempts, context: &Context<'_>) -> Option<Route> {
         let workers = context.workers;
-        let first = call.worker.unwrap_or(self.last_worker).wrapping_add(1) % workers.max(1);
+        let first = call.workers.last().unwrap_or(&self.last_worker).wrapping_add(1) % workers.max(1);
         let turn = |process: &ProcessId| (process.0 % workers + workers - first) % workers;
         let free = context.free.iter().copied();
-        if call.number == 0 || context.homes.is_empty() {
-            return Some(Route { process: free.min_by_key(turn)?, node: None });
+        if call.number < QUICK_ATTEMPTS || context.homes.is_empty() {
+            let untried = free.filter(|process| !call.workers.contains(&(process.0 % workers)));
+            return Some(Route { process: untried.min_by_key(turn)?, node: None });
         }
 
         let is_untried = |node: &NodeId| !call.tried.contains(node);
@@ -237,7 +244,10 @@ impl Generator for UntilOk {
             self.last_worker = worker;
         }
         attempts.number += 1;
-        attempts.worker = Some(worker);
+        attempts.workers.push(worker);
+        if attempts.workers.len() >= context.workers as usize {
+            attempts.workers.clear();
+        }
         let call = attempts.call.clone();
         let process = self.visits.caller(process, node, context);
         self.open.insert(process, attempts);
