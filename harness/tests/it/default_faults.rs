@@ -69,6 +69,8 @@ fn a_protocol_gets_six_kinds_of_faults_and_its_acknowledged_writes_are_read_befo
 fn a_write_that_is_stored_a_millisecond_after_its_answer_is_lost_in_each_kind_of_workload() {
     let project = store("'kill'");
     project.replace("service.py", WRITE, &format!("threading.Timer(0.001, lambda: {WRITE}).start()"));
+    // A sync would delay the answer until the write is stored.
+    project.replace("service.py", SYNC, "pass");
     project.expect(1, &format!("{TEST} --time-limit 3s --workload atomic"));
     project.expect(1, &format!("{TEST} --time-limit 3s --workload deposits"));
     project.expect(1, &format!("{TEST} --time-limit 3s --workload api"));
