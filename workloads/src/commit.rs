@@ -4,7 +4,7 @@
 //! phase, every key is read, and then the transaction log of every node. Clients then wait for participants
 //! that may still be in doubt. So all the evidence is in the history, and can be checked again later.
 //!
-//! A system without such logs gets the same transactions. At the level `all-or-nothing`, only the final reads
+//! A system without such logs gets the same transactions. At the level `all-or-nothing`, only the reads
 //! are compared with them. It can also be checked against an isolation level, so that a replicated log can be
 //! compared with a commit protocol.
 
@@ -58,7 +58,7 @@ const ATOMIC_LEVELS: [&str; 4] = [NONBLOCKING, "atomic", "atomic-nonblocking-may
 /// A running participant decides also while its coordinator is down.
 const NONBLOCKING: &str = "atomic-nonblocking";
 
-/// The level at which the final reads must show each transaction as a whole or not at all.
+/// The level at which the reads must show each transaction as a whole or not at all.
 const ALL_OR_NOTHING: &str = "all-or-nothing";
 
 /// The end of the levels at which a transaction may abort although no fault was injected.
