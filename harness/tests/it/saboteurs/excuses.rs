@@ -55,7 +55,7 @@ fn a_space_logs_in_again_if_its_session_ends_with_the_restart() {
     project.replace("service.py", "status, body = STORE.answer(self.command, self.path)", sessions);
     project.replace("service.py", "STORE = Store()", "STORE = Store()\nTOKEN = f'of-{time.time()}'");
     project.replace("service.py", r#"kind == "ledger""#, r#"kind == "login""#);
-    assert!(project.expect(0, &simulated(API)).out.contains("survives kill"));
+    assert!(project.expect(0, &simulated(API)).out.contains("tolerates kill"));
 
     project.write("sabotage", "forgets");
     assert!(project.expect(2, &simulated(API)).out.contains("differs after a new login"));
