@@ -194,7 +194,7 @@ fn each_node_must_serve_custom_operations_again() {
     project.write("restart.json", r#"[["1500ms", "kill:n2"], ["2s", "repair:kill"]]"#);
     project.expect(0, &test);
     project.write("sabotage", "500");
-    assert!(project.expect(1, &test).out.contains("through n2"));
+    assert!(project.expect(2, &test).out.contains("through n2"));
 }
 
 #[test]
