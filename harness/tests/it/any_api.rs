@@ -197,8 +197,8 @@ fn soak_a_race_has_a_script_and_becomes_a_known_finding_and_a_regression_test() 
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces, Python and Redis"]
-fn a_request_that_meets_a_database_error_must_be_all_or_nothing() {
+#[ignore = "soak: makes three runs of an API, which take minutes"]
+fn soak_a_request_that_meets_a_database_error_must_be_all_or_nothing() {
     let project = Project::empty();
     project.shell(&format!("cp '{BOARD}'/../ledger/* ."));
     let test = "test ledger.toml --on sim --seed 1 --rate 100 --time-limit 8s";

@@ -20,8 +20,8 @@ fn a_run_of_real_processes_is_replayed_and_shrunk_in_the_simulator() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and a C compiler"]
-fn the_needed_faults_of_a_server_are_stored_with_its_run_and_with_the_smallest() {
+#[ignore = "soak: shrinks a run of servers, which takes minutes"]
+fn soak_the_needed_faults_of_a_server_are_stored_with_its_run_and_with_the_smallest() {
     let project = Project::raft_in_c();
     project.write(
         "plan.json",
