@@ -178,7 +178,7 @@ fn clients_may_start_slowly() {
     example.edit(
         "client.py",
         "    if f == \"cas\":",
-        "    if f == \"cas\" and key % 3 == 0:\n        raise OSError(\"lost\")\n    if f == \"cas\":",
+        "    if f == \"cas\" and value[1] % 3 == 0:\n        raise OSError(\"lost\")\n    if f == \"cas\":",
     );
     let definition = example.path("kv/kv.toml").display().to_string();
     let options = "--on local --nemesis none --time-limit 2s --timeout 60s --concurrency 4".split(' ');
@@ -189,7 +189,9 @@ fn clients_may_start_slowly() {
         history.contains("\"ok\"") && !history.contains("starting") && !history.contains("unreachable"),
         "{history}"
     );
-    assert_eq!(fs::read(example.path("kv/starts")).unwrap().len(), 4, "one program for each client");
+    // Each client has one program, and a few new clients make the calls at the end of the run.
+    let starts = fs::read(example.path("kv/starts")).unwrap().len();
+    assert!((4..=12).contains(&starts), "{starts} programs: an unknown outcome must not start another one");
     assert_eq!(processes_with(&example.path(""), ""), Vec::<String>::new());
 }
 
