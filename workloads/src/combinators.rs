@@ -122,8 +122,8 @@ struct Route {
     node: Option<NodeId>,
 }
 
-/// So many attempts of a call, which take about 1.5 s, go to the usual node of any client. Most failures are over
-/// by then. Later attempts wait for the nodes that are left.
+/// So many attempts of a call, which take about 1.5 s, go to the usual node of any client. Most failures are
+/// over by then. Later attempts wait for the nodes that are left.
 const QUICK_ATTEMPTS: u32 = 6;
 /// The maximum number of attempts of a call, for each node.
 const ROUNDS: u32 = 4;
@@ -136,9 +136,9 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// When no call has succeeded for this long, the generator gives up: the cluster is unavailable.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 
-/// Returns a generator that makes each of `calls` until it succeeds. If a call keeps failing, its attempts go to
-/// all nodes in turn, also to those without a client, because only the leader may answer. It gives up a call
-/// after four times as many attempts as there are nodes, but at least 20, and all calls after 30 seconds
+/// Returns a generator that makes each of `calls` until it succeeds. If a call keeps failing, its attempts go
+/// to all nodes in turn, also to those without a client, because only the leader may answer. It gives up a
+/// call after four times as many attempts as there are nodes, but at least 20, and all calls after 30 seconds
 /// without any success.
 pub fn until_ok(calls: impl IntoIterator<Item = Call>) -> UntilOk {
     let mut generator = UntilOk {
@@ -166,9 +166,9 @@ impl UntilOk {
         ));
     }
 
-    /// Returns the route of the next attempt of a call, with workers in round-robin order; `None` if the clients
-    /// of the untried nodes are busy. A node that is down or does not lead rejects calls at once, so its clients
-    /// are free most of the time.
+    /// Returns the route of the next attempt of a call, with workers in round-robin order; `None` if the
+    /// clients of the untried nodes are busy. A node that is down or does not lead rejects calls at once, so
+    /// its clients are free most of the time.
     fn next_route(&self, call: &Attempts, context: &Context<'_>) -> Option<Route> {
         let workers = context.workers;
         let first = call.workers.last().unwrap_or(&self.last_worker).wrapping_add(1) % workers.max(1);

@@ -45,8 +45,8 @@ impl<L: Fn(&BTreeSet<Key>) -> Vec<Call> + Send> Generator for FinalCalls<L> {
 
 /// Returns a generator with which every worker reads every key, and repeats this for the keys with different
 /// results, until all agree or 20 rounds are over. Workers use different nodes, so the results are the final
-/// state of each node. Once a read has failed, the nodes without a client are read too. Counters must also have a possible value: two that lack different increments may still
-/// be equal.
+/// state of each node. Once a read has failed, the nodes without a client are read too. Counters must also
+/// have a possible value: two that lack different increments may still be equal.
 pub(crate) fn read_until_agreed(read: fn(Key) -> Call) -> Box<dyn Generator> {
     Box::new(Agreement {
         read,
@@ -265,8 +265,8 @@ mod tests {
         assert!(!round(agreement.as_mut(), &mut now, 5), "done");
     }
 
-    /// Runs the final reads of one key, which only the last node answers, and only from the time `elected` on.
-    /// Returns whether one has succeeded.
+    /// Runs the final reads of one key, which only the last node answers, and only from the time `elected`
+    /// on. Returns whether one has succeeded.
     fn reach_leader(mut finale: Box<dyn Generator>, workers: u32, nodes: u16, elected: Time) -> bool {
         let nodes = NodeId::all(nodes);
         let homes: Vec<NodeId> = nodes.iter().copied().cycle().take(workers as usize).collect();

@@ -32,8 +32,8 @@ pub struct Context<'c> {
     pub workers: u32,
     /// The members of the cluster, as far as they are known.
     pub nodes: &'c [NodeId],
-    /// In the final phase, the node that each worker usually calls, by the number of the worker. It is empty in
-    /// the main phase, and if clients follow the leader.
+    /// In the final phase, the node that each worker usually calls, by the number of the worker. It is empty
+    /// in the main phase, and if clients follow the leader.
     pub homes: &'c [NodeId],
 }
 

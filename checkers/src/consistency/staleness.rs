@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Measures how many newer writes the reads of registers missed, and how old the returned values were. The
-/// verdict is invalid only if a read exceeds one of the limits, which a value that was never written always does.
-/// No value may be written to a register twice.
+/// verdict is invalid only if a read exceeds one of the limits, which a value that was never written always
+/// does. No value may be written to a register twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Staleness {
     /// The number of newer writes that a read may miss, or `None` for no limit.

@@ -1,5 +1,5 @@
-//! Checkers of a whole run, whatever its workload: coverage, progress, availability, unexpected exits, errors,
-//! invariants, logs.
+//! Checkers of a whole run, whatever its workload: coverage, progress, availability, unexpected exits,
+//! errors, invariants, logs.
 
 pub(crate) mod availability;
 pub(crate) mod converged;

@@ -152,8 +152,8 @@ impl Atomicity {
     }
 }
 
-/// Makes a report valid if it lacks only the evidence that the protocol does not block, and moves the reason to
-/// the measure [`BLOCKING_NOT_TESTED`]. That is for runs in which blocking is no promise of the test.
+/// Makes a report valid if it lacks only the evidence that the protocol does not block, and moves the reason
+/// to the measure [`BLOCKING_NOT_TESTED`]. That is for runs in which blocking is no promise of the test.
 pub fn leave_out_blocking(report: &mut Report) {
     let Some(why) = report.summary.strip_prefix(BLOCKING_NOT_TESTED) else { return };
     let why = why.trim_start_matches(": ").to_owned();

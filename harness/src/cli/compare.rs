@@ -150,7 +150,8 @@ fn publish(comparison: &Comparison, baseline: Option<&Baseline>, folder: &Result
     for line in &regressions {
         terminal::print(&format!("worse than the baseline: {line}\n"));
     }
-    // Without a baseline, the matrix names the cells that it lacks, and a pass says nothing about the systems.
+    // Without a baseline, the matrix names the cells that it lacks, and a pass says nothing about the
+    // systems.
     if baseline.is_some() {
         for (label, text) in promises.lines() {
             if ["not tested", LEFT_OUT].contains(&label) {

@@ -28,7 +28,8 @@ impl Reporter for Warnings {
     }
 }
 
-/// Runs a short test without faults twice, and then one for each other workload. Prints the result of each step.
+/// Runs a short test without faults twice, and then one for each other workload. Prints the result of each
+/// step.
 ///
 /// # Errors
 /// At the first step that fails.

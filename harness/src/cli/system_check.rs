@@ -45,8 +45,8 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 const CUSTOM_FAULT_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Starts a cluster of the system, lets one client execute the operations of each documented workload, and
-/// prints what works. Records in `list` what must work, and what has. Returns the error of the first step that
-/// fails.
+/// prints what works. Records in `list` what must work, and what has. Returns the error of the first step
+/// that fails.
 pub fn check(name: &str, args: &DoctorArgs, list: &mut Checklist) -> Result<(), HarnessError> {
     list.require(DEFINITION);
     let mut system = compose::find(name, &args.targets.options().target(TargetName::Docker))?;

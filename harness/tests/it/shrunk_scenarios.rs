@@ -76,7 +76,8 @@ fn with_steps(options: &str, steps: &str) -> Project {
     project
 }
 
-/// The partition is too short for an election. After a longer one, the old leader rightly misses the deadlines.
+/// The partition is too short for an election. After a longer one, the old leader rightly misses the
+/// deadlines.
 const BRIEF_PARTITION: &str = "old = leader
 old: write x 1 -> ok
 rest = all except old

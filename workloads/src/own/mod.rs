@@ -92,8 +92,8 @@ impl OwnWorkload {
         if has_others { self.finale.clone() } else { Vec::new() }
     }
 
-    /// Returns the operations that have a key. One with a random text is left out, because a check may rely on
-    /// that text being new.
+    /// Returns the operations that have a key. One with a random text is left out, because a check may rely
+    /// on that text being new.
     pub fn keyed_operations(&self) -> BTreeMap<String, KeyedOperation> {
         let mut keyed = BTreeMap::new();
         for (name, operation) in &self.operations {

@@ -1,8 +1,8 @@
 //! The monitor of progress: a state machine that follows the events of a history, and knows since when
 //! calls have failed without a success, and whether a fault accounts for that.
 //!
-//! A [`Subject`] is a [`Class`] of calls, such as the writes: all of them, those through one node, or those on
-//! one key. Only failures in a *calm* time count against it, in which no fault is in force. After a few
+//! A [`Subject`] is a [`Class`] of calls, such as the writes: all of them, those through one node, or those
+//! on one key. Only failures in a *calm* time count against it, in which no fault is in force. After a few
 //! seconds of them it is a *suspect*. It has *stalled* if it still fails on each node after a long time, the
 //! *patience*. The monitor makes no calls. A run asks it for suspects, and tries them again.
 

@@ -35,9 +35,9 @@ impl TornCommit {
     /// The time for which a read may lack a write of a committed transaction, although no fault is in force.
     pub const PATIENCE: Duration = Duration::from_secs(60);
 
-    /// Returns the keys of the transactions that the latest reads of a run show in part, if the rest may still
-    /// arrive now. Each comes with the node that has served its last read. A client must read them again before
-    /// it overwrites them, because only that tells a late write from a lost one.
+    /// Returns the keys of the transactions that the latest reads of a run show in part, if the rest may
+    /// still arrive now. Each comes with the node that has served its last read. A client must read them
+    /// again before it overwrites them, because only that tells a late write from a lost one.
     pub fn keys_to_read_again(history: &History) -> BTreeMap<Key, NodeId> {
         let mut keys = BTreeMap::new();
         let Ok(evidence) = Evidence::of(history) else { return keys };

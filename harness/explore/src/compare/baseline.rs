@@ -220,8 +220,8 @@ impl Baseline {
             .find(|before| before.system == cell.measured.system)
     }
 
-    /// Says how the failure of a row of the comparison `now` differs from that in the baseline; `None` if it is
-    /// the same.
+    /// Says how the failure of a row of the comparison `now` differs from that in the baseline; `None` if it
+    /// is the same.
     fn other_failure(&self, row: &Row, now: &Comparison) -> Option<String> {
         if row.name == RANDOM {
             let flag = UNINHERITED_FAULTS
@@ -239,8 +239,8 @@ impl Baseline {
             .then(|| format!("it was another failure in the baseline, {:?}; record a new one", before.title))
     }
 
-    /// Returns the verdict of a cell if it has become unsafe, and the metrics that are worse in every run than
-    /// in any run of the baseline, by more than `TOLERANCE`.
+    /// Returns the verdict of a cell if it has become unsafe, and the metrics that are worse in every run
+    /// than in any run of the baseline, by more than `TOLERANCE`.
     fn regressions_of(&self, row: &Row, cell: &Cell) -> Vec<String> {
         let mut found = Vec::new();
         let Some(before) = self.earlier(row, cell) else { return found };

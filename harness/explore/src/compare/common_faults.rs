@@ -3,7 +3,8 @@
 use history::FaultKind;
 use std::iter;
 
-/// The kinds of faults that a comparison draws from. They need no lossy disks, which would slow the systems down.
+/// The kinds of faults that a comparison draws from. They need no lossy disks, which would slow the systems
+/// down.
 const COMPARED: [FaultKind; 4] =
     [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::Packets];
 

@@ -129,8 +129,8 @@ impl Comparison {
     }
 
     /// Returns the promises of a comparison: that each cell is measured, and that it is no worse than in a
-    /// baseline. Without one, verdicts are only measurements, because a comparison may be meant to show an unsafe
-    /// system.
+    /// baseline. Without one, verdicts are only measurements, because a comparison may be meant to show an
+    /// unsafe system.
     pub fn promises(&self, baseline: Option<&baseline::Baseline>) -> Promises {
         let mut promises = Promises::default();
         for row in &self.scenarios {

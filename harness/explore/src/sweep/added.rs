@@ -41,8 +41,8 @@ impl Sweep {
         Ok(runs)
     }
 
-    /// Returns the plain tests of the guarantees that are open now. Pods get their tests only once, so they run
-    /// these even if their seeds make that needless.
+    /// Returns the plain tests of the guarantees that are open now. Pods get their tests only once, so they
+    /// run these even if their seeds make that needless.
     ///
     /// # Errors
     /// If the results cannot be read.

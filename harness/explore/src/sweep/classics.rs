@@ -155,8 +155,8 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Creates the queue of a plan, whose runs get the numbers from `first_number` on. `earlier` are the results
-    /// so far.
+    /// Creates the queue of a plan, whose runs get the numbers from `first_number` on. `earlier` are the
+    /// results so far.
     ///
     /// # Errors
     /// If the seeds of the plan are invalid.

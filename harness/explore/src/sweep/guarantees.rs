@@ -26,7 +26,8 @@ pub struct Guarantee {
     pub combinations: Vec<usize>,
     /// The name of the workload; `None` if any counts that the runs choose.
     pub workload: Option<String>,
-    /// The kinds of faults from which the seeds choose. There are none if each run has to test all its faults.
+    /// The kinds of faults from which the seeds choose. There are none if each run has to test all its
+    /// faults.
     pub faults: Vec<String>,
 }
 
@@ -197,8 +198,8 @@ fn accepted_name(name: &str, spec: &TestSpec, system: &SystemSpec) -> Option<Str
     Some(workload.name.to_owned())
 }
 
-/// Returns the kinds of faults from which the seeds of a test choose, as far as its options or its system list
-/// them.
+/// Returns the kinds of faults from which the seeds of a test choose, as far as its options or its system
+/// list them.
 fn faults(spec: &TestSpec, system: &SystemSpec) -> Vec<String> {
     if !spec.swarm || spec.scenario.is_some() {
         return Vec::new();

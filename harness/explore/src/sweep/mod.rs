@@ -8,8 +8,8 @@
 //! sweep whose tests also get faults at chosen places in the code (see `guided.rs`). Afterwards, [`findings`]
 //! groups the failed tests by their probable cause.
 //!
-//! The plan also lists the promises of the sweep (`guarantees.rs`), and [`promises`] decides them. The sweep adds
-//! runs for those that its seeds leave open (`added.rs`).
+//! The plan also lists the promises of the sweep (`guarantees.rs`), and [`promises`] decides them. The sweep
+//! adds runs for those that its seeds leave open (`added.rs`).
 
 mod added;
 pub(super) mod child;
@@ -113,8 +113,8 @@ pub struct Outcome {
     pub left: usize,
     /// The error that ended the sweep.
     pub failure: Option<HarnessError>,
-    /// Whether a signal ended the sweep before its last test. Limits such as the time budget leave out tests on
-    /// purpose, but a signal does not.
+    /// Whether a signal ended the sweep before its last test. Limits such as the time budget leave out tests
+    /// on purpose, but a signal does not.
     pub is_interrupted: bool,
 }
 

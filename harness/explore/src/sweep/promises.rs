@@ -222,8 +222,8 @@ impl<'r> Evidence<'r> {
         findings
     }
 
-    /// Returns why a kind of fault is no promise, according to the run of a plain test that has not tested it.
-    /// Such a run owes all faults of its guarantee, so it passes only if it may leave that kind out.
+    /// Returns why a kind of fault is no promise, according to the run of a plain test that has not tested
+    /// it. Such a run owes all faults of its guarantee, so it passes only if it may leave that kind out.
     fn why_left_out(&self, kind: &str, plain: &'r TestLine) -> Option<&'r str> {
         let why = plain.signs.left_out.get(kind).map(String::as_str);
         if plain.verdict == Conclusion::Valid {
@@ -235,8 +235,8 @@ impl<'r> Evidence<'r> {
         }
     }
 
-    /// Returns for each system the kinds of faults that took effect, but that none of its runs has tested. The
-    /// kinds that its guarantees list are not among them.
+    /// Returns for each system the kinds of faults that took effect, but that none of its runs has tested.
+    /// The kinds that its guarantees list are not among them.
     fn chosen_without_evidence(&self) -> BTreeMap<&'r str, Vec<&'r str>> {
         let mut evidence: BTreeMap<(&str, &str), bool> = BTreeMap::new();
         for line in self.tests() {

@@ -195,8 +195,8 @@ fn start_checks(
     )
 }
 
-/// Ends these checks, tries whether the system still works, and stores the reports. Returns whether one of the
-/// checks is violated.
+/// Ends these checks, tries whether the system still works, and stores the reports. Returns whether one of
+/// the checks is violated.
 fn finish_checks(
     context: &Context,
     checks: LiveChecks,

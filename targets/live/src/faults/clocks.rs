@@ -228,7 +228,8 @@ pub struct SkewedNode {
 pub async fn skew(injector: &Arc<Injector>, nodes: &[NodeId], jump_ms: i64, rate_ppm: u32) -> PendingResult {
     // The kernel compares deadlines with the true monotonic clock. If a program's monotonic clock drifted,
     // each wait on a condition variable would be wrong by the accumulated drift, even after the repair. The
-    // reference node is not affected, because it waits for durations. The simulator keeps the deadlines itself.
+    // reference node is not affected, because it waits for durations. The simulator keeps the deadlines
+    // itself.
     let has_true_deadlines =
         injector.cluster.system.starts_other_programs() && injector.cluster.hosts.simulation().is_none();
     let monotonic_rate_ppm = if has_true_deadlines { TRUE_RATE } else { rate_ppm };

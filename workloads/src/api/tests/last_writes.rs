@@ -20,8 +20,8 @@ pub fn restart() -> Vec<Event> {
     events
 }
 
-/// Returns the report of a server that stores a write only `lag` after its answer. Background work counts each
-/// write again after 30 ms, unless a restart comes first.
+/// Returns the report of a server that stores a write only `lag` after its answer. Background work counts
+/// each write again after 30 ms, unless a restart comes first.
 fn report(lag: Duration) -> Report {
     const BACKGROUND: Duration = Duration::from_millis(30);
     let time_limit = Duration::from_secs(1);

@@ -47,7 +47,8 @@ fn a_transaction_is_visible_as_a_whole() {
     }
 }
 
-/// Returns the history of a script in which the lines `wait SECONDS`, `cut`, `begin repair`, `repair` and `final` may occur.
+/// Returns the history of a script in which the lines `wait SECONDS`, `cut`, `begin repair`, `repair` and
+/// `final` may occur.
 fn run(text: &str) -> History {
     let cut = Fault::Cut { links: vec![Link::between(NodeId(1), NodeId(2))], shape: "a link".into() };
     let mut millis = 0;

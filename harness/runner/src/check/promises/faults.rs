@@ -1,7 +1,8 @@
 //! Finds the evidence that a run has tested a kind of fault.
 //!
-//! The fault must have taken effect. For a kill or a crash, the evidence is then data which was written before
-//! the fault and read after it. For other faults, operations that were in progress during the fault suffice.
+//! The fault must have taken effect. For a kill or a crash, the evidence is then data which was written
+//! before the fault and read after it. For other faults, operations that were in progress during the fault
+//! suffice.
 
 use super::demands::{Choice, Demands};
 use super::{DataAcross, measures};
@@ -45,7 +46,8 @@ pub fn evidence(
     evidence
 }
 
-/// Returns whether a kind of fault that took effect could not have shown anything, whatever was read after it.
+/// Returns whether a kind of fault that took effect could not have shown anything, whatever was read after
+/// it.
 pub fn is_hollow(kind: &str, spans: &[FaultSpan<'_>], demands: &Demands) -> bool {
     let mut installed = spans.iter().filter(|span| span.is_installed() && span.fault.kind().name() == kind);
     misses_data(kind, demands) || installed.all(is_lucky)

@@ -1,5 +1,5 @@
-//! The promises of one run: one for each checker and custom check, for its progress, for each step of its scenario, and for each
-//! of its faults.
+//! The promises of one run: one for each checker and custom check, for its progress, for each step of its
+//! scenario, and for each of its faults.
 //!
 //! The [`Demands`] give the list, and the run only answers it. So a fault that was never injected, or a step
 //! that was never reached, is not tested.
@@ -43,8 +43,8 @@ pub fn of_reports(reports: &[Report]) -> Promises {
     promises
 }
 
-/// Returns the promises of a run. `reports` are those of its checkers, and `course` is how far it has followed
-/// its scenario.
+/// Returns the promises of a run. `reports` are those of its checkers, and `course` is how far it has
+/// followed its scenario.
 ///
 /// Appends the report [`NAME`] with the evidence for the faults, which sweeps and regression tests read. With
 /// it, the worst verdict of the reports is that of the promises.

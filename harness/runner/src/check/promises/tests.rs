@@ -6,8 +6,8 @@ use history::{
     Value,
 };
 
-/// Returns a complete history with these words: `write`, `read`, a `kill`, and a kill that is `skipped` or has
-/// the evidence of a `lucky` power cut.
+/// Returns a complete history with these words: `write`, `read`, a `kill`, and a kill that is `skipped` or
+/// has the evidence of a `lucky` power cut.
 fn history(words: &str) -> History {
     let mut events = vec![Event::Phase(Phase::Main)];
     for word in words.split(' ') {

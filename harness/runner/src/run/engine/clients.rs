@@ -71,8 +71,8 @@ impl Clients {
             || self.workers.iter().any(|worker| matches!(worker.open, Some(CallName::Own(_))))
     }
 
-    /// Notes that `process` makes a call. If it is the next process of a free worker, this returns the process
-    /// that it replaces.
+    /// Notes that `process` makes a call. If it is the next process of a free worker, this returns the
+    /// process that it replaces.
     pub fn begin(&mut self, process: ProcessId, call: &Call) -> Result<Option<ProcessId>, HarnessError> {
         let count = self.workers.len() as u32;
         let Some(index) = self.free.iter().position(|free| *free == process || free.0 + count == process.0)

@@ -120,7 +120,8 @@ impl Resolved {
         let is_exact = spec.on.properties().replays_exactly || linux::virtual_time::is_inside();
         let is_race = faults.order.duels || faults.interval < RACE_INTERVAL;
 
-        // The built-in protocols wait only for a lasting failure, so that their sound runs keep their histories.
+        // The built-in protocols wait only for a lasting failure, so that their sound runs keep their
+        // histories.
         let sensitivity = if is_by_hand || has_given_calls && is_exact {
             None
         } else if !self.is_defined() || !has_load && !may_probe {

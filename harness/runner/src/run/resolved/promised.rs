@@ -23,8 +23,8 @@ impl Resolved {
     }
 
     /// Returns whether the run must show that its commit protocol does not block. That needs a coordinator
-    /// that fails at the right moment, so a run owes it only if the user has asked for it: with `--expect`, or
-    /// in a definition. A classic scenario has its own subject.
+    /// that fails at the right moment, so a run owes it only if the user has asked for it: with `--expect`,
+    /// or in a definition. A classic scenario has its own subject.
     pub(super) fn owes_nonblocking(&self) -> bool {
         let spec = &self.test.spec;
         let name = spec.scenario.as_ref().and_then(|source| source.file.to_str());

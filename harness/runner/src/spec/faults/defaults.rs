@@ -160,7 +160,8 @@ pub(super) fn after_acknowledgement(faults: &[Request], mut may_hit_all: bool) -
     added
 }
 
-/// Lets a power cut lose all unsynced data, which a torn one could keep by luck. Other faults stay as they are.
+/// Lets a power cut lose all unsynced data, which a torn one could keep by luck. Other faults stay as they
+/// are.
 pub fn without_luck(intent: Intent) -> Intent {
     if intent.kind == FaultKind::Crash { intent.variant("lost") } else { intent }
 }

@@ -97,7 +97,8 @@ pub fn recorded_steps(history: &History) -> Vec<Step> {
     let has_strikes = !strikes::recorded(history).is_empty();
     let mut unrepaired = BTreeSet::new();
     let mut open_writes = BTreeMap::new();
-    // When the latest acknowledged write was invoked, and that time again if the next fault has waited for it.
+    // When the latest acknowledged write was invoked, and that time again if the next fault has waited for
+    // it.
     let mut last_write = None;
     let mut awaited_write = None;
     for entry in history.entries() {

@@ -236,8 +236,8 @@ fn partitions_last_about_as_long_as_a_timeout_that_the_definition_names() {
     assert!(refused.contains("`timeouts`") && refused.contains("between 10ms and 10m"), "{refused}");
 }
 
-/// Plans the default faults of a definition with this many nodes and these guarantees, on a target that has all
-/// basic faults.
+/// Plans the default faults of a definition with this many nodes and these guarantees, on a target that has
+/// all basic faults.
 fn defaults_of(nodes: u16, guarantees: &str) -> PlannedFaults {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("idle.toml");

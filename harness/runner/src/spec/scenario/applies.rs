@@ -26,12 +26,13 @@ const DELAYS: [(&str, FaultKind); 2] =
 const KILLS: [(&str, &str); 3] =
     [("crash:lost:", "kill:"), ("crash:", "kill:"), ("repair:crash", "repair:kill")];
 
-/// The scenarios in which a restarted node must help to elect a leader although it reaches only one other node.
+/// The scenarios in which a restarted node must help to elect a leader although it reaches only one other
+/// node.
 const RESTARTS_BEHIND_PARTITION: [&str; 2] = ["figure-8", "leader-loses-power"];
 
 impl Source {
-    /// Returns a classic scenario or a variation with kills in place of its power cuts, if the system promises
-    /// to survive only those. Returns any other scenario unchanged.
+    /// Returns a classic scenario or a variation with kills in place of its power cuts, if the system
+    /// promises to survive only those. Returns any other scenario unchanged.
     #[must_use]
     pub fn fitted_to(self, spec: &TestSpec, system: &SystemSpec) -> Source {
         let is_classic =
@@ -44,8 +45,8 @@ impl Source {
         if with_kills.lacks_promise(FaultKind::Kill, spec, system) == Some(false) { with_kills } else { self }
     }
 
-    /// Returns whether it has a fault of this kind that the system does not tolerate; `None` if it does not suit
-    /// the test.
+    /// Returns whether it has a fault of this kind that the system does not tolerate; `None` if it does not
+    /// suit the test.
     fn lacks_promise(&self, kind: FaultKind, spec: &TestSpec, system: &SystemSpec) -> Option<bool> {
         let scenario = self.parse().ok()?;
         let nodes = nodes_of(&scenario, spec, system).ok()?;
@@ -153,8 +154,8 @@ fn nodes_of(scenario: &Scenario, spec: &TestSpec, system: &SystemSpec) -> Result
     }
 }
 
-/// Follows the steps with one possible choice of nodes. Returns the kinds of the faults that the system does not
-/// tolerate, each with its words for a message.
+/// Follows the steps with one possible choice of nodes. Returns the kinds of the faults that the system does
+/// not tolerate, each with its words for a message.
 fn untolerated(
     scenario: &Scenario,
     system: &SystemSpec,

@@ -1,8 +1,8 @@
 //! Runs the command line of a container engine.
 //!
 //! Tribunal does not use the engine's API. It runs `docker`, or a compatible command such as `podman`, with a
-//! timeout and a limit on its output, and joins the error output to one line. An [`Engine`] can carry variables such as `DOCKER_HOST`,
-//! so that another process can later reach the same engine to clean up.
+//! timeout and a limit on its output, and joins the error output to one line. An [`Engine`] can carry
+//! variables such as `DOCKER_HOST`, so that another process can later reach the same engine to clean up.
 
 use super::engine_location;
 use linux::tether::Tether;

@@ -1,8 +1,8 @@
 //! Calls the user's `kubectl`, which knows the cluster and the credentials.
 //!
-//! Every call has limits on its time and its output, and is killed if this process ends. The output goes to temporary files. If a
-//! call is slow, its standard error is shown while it runs, because a credential plugin may be waiting for
-//! the user to log in.
+//! Every call has limits on its time and its output, and is killed if this process ends. The output goes to
+//! temporary files. If a call is slow, its standard error is shown while it runs, because a credential plugin
+//! may be waiting for the user to log in.
 
 use super::objects::{list, text};
 use cluster::HarnessError;

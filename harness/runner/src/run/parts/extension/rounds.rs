@@ -35,7 +35,8 @@ pub struct Rounds {
     rng: Rng,
     /// The number of rounds so far.
     rounds: usize,
-    /// Whether the nodes are servers. The verdict is then unknown if a kind of operation is hardly ever answered.
+    /// Whether the nodes are servers. The verdict is then unknown if a kind of operation is hardly ever
+    /// answered.
     pub has_servers: bool,
     /// Whether each kind of fault must take effect. A search does not require that, and saves the time.
     pub needs_faults: bool,

@@ -1,4 +1,5 @@
-//! Adds the faults of a scenario to the plan, waits until they are in force, and notes a step that has failed.
+//! Adds the faults of a scenario to the plan, waits until they are in force, and notes a step that has
+//! failed.
 
 use super::names::Names;
 use super::{LOOK_INTERVAL, Poll};

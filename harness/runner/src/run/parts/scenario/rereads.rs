@@ -30,8 +30,8 @@ pub struct Rereads {
 }
 
 impl Rereads {
-    /// Returns whether a system with this documented isolation level needs them. At a stronger level, the first
-    /// read is an anomaly already.
+    /// Returns whether a system with this documented isolation level needs them. At a stronger level, the
+    /// first read is an anomaly already.
     pub fn are_needed(isolation: Option<&str>) -> bool {
         isolation.is_none_or(|level| WEAK_LEVELS.contains(&level))
     }
