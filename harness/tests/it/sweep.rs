@@ -212,7 +212,8 @@ fn a_sweep_of_a_scenario_draws_no_faults_of_its_own() {
 #[test]
 fn a_sweep_adds_a_run_for_open_promises_unless_its_time_is_over() {
     let project = Project::empty();
-    let short = "sweep raft --seeds 1 --time-budget 1ms --jobs 1 --nodes 3 --rate 20 --time-limit 4s";
+    // Only the first test begins within this budget, on any machine.
+    let short = "sweep raft --seeds 1 --time-budget 1ns --jobs 1 --nodes 3 --rate 20 --time-limit 4s";
     project.run(short).assert_out(2, &["not tested: raft keeps its guarantees under ", "--resume"]);
     let (_, directory) = verdicts(&project.path("store"));
     let merge = format!("merge {}", directory.display());

@@ -123,6 +123,8 @@ pub struct Outcome {
 struct Shared {
     left: VecDeque<NumberedTest>,
     scenarios: classics::Queue,
+    /// Whether the first test was taken. It runs however short the time budget is.
+    has_begun: bool,
     /// The number of tests of seeds that have ended.
     done: usize,
     /// The number of runs of scenarios that have ended.
@@ -432,7 +434,7 @@ impl Sweep {
             || is_hopeless
             || state.failure.is_some()
             || (limits.fail_fast && state.invalid > 0)
-            || limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget)
+            || (state.has_begun && limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget))
     }
 
     /// Takes the next test; `None` if none is left, or the sweep is over.
@@ -446,6 +448,7 @@ impl Sweep {
         if self.is_over(state, limits, begun, stop) {
             return None;
         }
+        state.has_begun = true;
         if let Some(guidance) = &self.guidance {
             guidance.balance(state, self.specs.len(), self.max_anomalies);
         }
