@@ -53,5 +53,10 @@ fn a_listed_fault_that_the_target_lacks_is_no_pass() {
     let test = "test kv.toml --on local --seed 1 --time-limit 2s --nemesis-interval 500ms --rate 20";
     project.expect(2, test);
     assert_eq!(standings(&project)["tolerates partition"], "not-tested");
-    project.expect(2, "check store/latest");
+    // The second replay repeats the first.
+    for command in ["check", "replay", "replay"] {
+        project.expect(2, &format!("{command} store/latest"));
+        assert_eq!(standings(&project)["tolerates partition"], "not-tested", "{command}");
+    }
+    assert_eq!(json_file(&project.path("store/latest/test.json"))["promised"]["whole_load"], true);
 }

@@ -140,6 +140,11 @@ pub struct StrikeHit {
 }
 
 impl Fault {
+    /// Returns the variant of a fault of a service, such as `lose-reply`; `None` for other faults.
+    pub fn variant(&self) -> Option<String> {
+        self.settings().0
+    }
+
     /// Returns the variant of a fault of a service, and the parameters that are set, by name. Flags are 1 or
     /// 0. Other faults have neither.
     pub(crate) fn settings(&self) -> (Option<String>, Map<String, Json>) {

@@ -147,5 +147,7 @@ fn repeated(run: &RecordedRun, store: PathBuf) -> Result<TestSpec, HarnessError>
 
     // The main phase ends with the last call. On a slower machine that is later.
     let time_limit = extension::recorded_time_limit(spec.time_limit, &history) + Duration::from_secs(10);
-    Ok(TestSpec { time_limit, ..spec.following(operations, faults) })
+    let mut spec = TestSpec { time_limit, ..spec.following(operations, faults) };
+    spec.inherited.whole_load = true;
+    Ok(spec)
 }

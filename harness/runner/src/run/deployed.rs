@@ -17,7 +17,7 @@ use crate::spec::TestSpec;
 use crate::store::reserve::Reserve;
 use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
-use history::{History, Time, jsonl};
+use history::{FaultKind, History, Time, jsonl};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
@@ -78,7 +78,18 @@ impl Deployed {
     /// virtual machine differs from the recorded one.
     #[must_use]
     pub fn repeating(mut self, recorded: &TestFile, is_exact: bool) -> Deployed {
+        let has_whole_load = self.spec().inherited.whole_load;
         let faults = &mut self.context.faults;
+        if has_whole_load {
+            // The recorded plan may have ended before it came to a kind that its run has promised.
+            faults.missing.extend(recorded.missing.clone());
+            let custom = recorded.application.faults.iter().map(|name| FaultKind::custom(name));
+            for kind in recorded.nemesis.iter().copied().chain(custom) {
+                if !faults.kinds.contains(&kind) && !faults.missing.contains_key(&kind) {
+                    faults.kinds.push(kind);
+                }
+            }
+        }
         if !recorded.extensible {
             faults.extensible = None;
         }

@@ -95,7 +95,7 @@ impl Resolved {
         let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
         if self.scenario.is_some() {
             scenario::conclude(&mut reports, Some(&course), &history);
-        } else if self.test.spec.has_written_steps() && self.test.spec.operations.is_some() {
+        } else if self.test.spec.has_written_steps() && self.test.spec.has_picked_operations() {
             scenario::excuse_brevity(&mut reports, &history);
         }
         let promises = promises::of_run(&history, &mut reports, &self.demands(&faults), Some(&course));
@@ -122,10 +122,11 @@ impl Resolved {
         };
         Demands {
             faults: faults.kinds.iter().map(FaultKind::to_string).collect(),
+            list: faults.nemesis.clone(),
             choice,
             left_out: faults.left_out.clone().into_iter().chain(faults.missing.clone()).collect(),
             promised: self.promised(faults),
-            recovery: !self.test.spec.no_heal && self.test.spec.operations.is_none(),
+            recovery: !self.test.spec.no_heal && !self.test.spec.has_picked_operations(),
             has_custom_operations: self.application.operations.is_some(),
             unreachable_file: None,
         }

@@ -26,7 +26,7 @@ pub fn words(spec: &TestSpec) -> Vec<String> {
         system, set, client_option, on, workload, command, expect, keys, key_dist, ops_per_key, txn_length, lease, retry, faults,
         swarm, delay_threads, allow_missing, operations, nodes, concurrency, rate, time_limit, chosen_defaults, nemesis_interval,
         disk_model, processors, first_start, strikes, steps, survey: _, timeout, late_answers, seed, branch, bug, no_heal, fail_fast,
-        store, time_budget, keep_data, services, suite, scenario, environment, reads,
+        store, time_budget, keep_data, services, suite, scenario, environment, reads, inherited: _,
     } = spec;
     let mut words = Words(vec!["test".to_owned(), system.clone()]);
     for (name, settings) in [("--set", set), ("--client-option", client_option)] {

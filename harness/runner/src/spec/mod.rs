@@ -54,6 +54,7 @@ use linux::disk::DiskModel;
 use linux::virtual_time::Depth;
 use live::FirstStart;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 use workloads::KeyDistribution;
@@ -188,6 +189,20 @@ pub struct TestSpec {
     pub store: PathBuf,
     /// Whether the nodes' data directories are kept even if the verdict is valid.
     pub keep_data: bool,
+    /// What the test owes because it repeats a recorded run. `test.json` has that among its promises.
+    #[serde(skip)]
+    pub inherited: Inherited,
+}
+
+/// The promises of a recorded run that the options which repeat it do not state. These options name only the
+/// faults that it has planned, and on a real cluster they give its operations.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Inherited {
+    /// The faults that its definition lists and that it could not inject, each with the remedy.
+    pub unplanned_faults: BTreeMap<String, String>,
+    /// Whether the given operations are all that its workload has drawn, so that the test owes as much
+    /// evidence as one that draws them.
+    pub whole_load: bool,
 }
 
 /// The options that count as chosen even if they have their default. A scenario does not replace these, and
@@ -257,6 +272,7 @@ impl TestSpec {
             time_budget: DEFAULT_TIME_BUDGET,
             store: store.map_or_else(|| PathBuf::from(STORE), PathBuf::from),
             keep_data: false,
+            inherited: Inherited::default(),
         }
     }
 
@@ -286,8 +302,15 @@ impl TestSpec {
             nemesis_interval: None,
             swarm: false,
             branch: Vec::new(),
+            inherited: Inherited { whole_load: false, ..self.inherited },
             ..self
         }
+    }
+
+    /// Returns whether the user or shrinking has picked the operations. They may be too few for the evidence
+    /// that a workload would provide.
+    pub fn has_picked_operations(&self) -> bool {
+        self.operations.is_some() && !self.inherited.whole_load
     }
 
     /// Returns whether a plan or a scenario says which faults come when.

@@ -7,7 +7,7 @@
 
 use super::{files, in_use};
 use crate::spec::faults::PLAN_FILE;
-use crate::spec::{TestSpec, TxnLength, command};
+use crate::spec::{Inherited, TestSpec, TxnLength, command};
 use crate::stored;
 use cluster::HarnessError;
 use history::FaultKind;
@@ -90,6 +90,9 @@ pub struct Promised {
     /// Whether participants of its commit protocol must be seen to decide without their coordinator.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub nonblocking: bool,
+    /// Whether it repeats all operations that a workload has drawn, and so owes the evidence of a workload.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub whole_load: bool,
 }
 
 impl Promised {
@@ -224,6 +227,8 @@ impl TestFile {
     /// [`TestFile::reproduce`] was edited, because the edited arguments take precedence.
     pub fn spec(&self) -> Option<TestSpec> {
         let spec = TestSpec::deserialize(self.spec.as_ref()?).ok()?;
+        let Promised { unplanned_faults, whole_load, .. } = self.promised.clone();
+        let spec = TestSpec { inherited: Inherited { unplanned_faults, whole_load }, ..spec };
         if command::words(&spec) == self.reproduce { Some(spec) } else { None }
     }
 

@@ -115,7 +115,7 @@ impl TestArgs {
             time_budget, store, keep_data, command, late_answers, disk_model, processors, first_start,
             chosen_defaults: chosen_defaults.0,
             environment: if environment.is_empty() { None } else { Some(environment.join(",")) },
-            reads, strikes, steps, survey: None, services,
+            reads, strikes, steps, survey: None, services, inherited: runner::spec::Inherited::default(),
             suite: runner::spec::suite::SuiteOptions { interval: suite_interval, baseline: suite_baseline, control: None },
         };
         spec

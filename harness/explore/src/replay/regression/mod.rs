@@ -44,6 +44,8 @@ pub struct Regression {
     stays_brief: Option<&'static str>,
     /// The target of the run, if the test uses the simulator instead.
     moved_from: Option<String>,
+    /// The faults that its definition lists and that its run could not inject. The bug has not needed them.
+    unplanned_faults: Vec<String>,
 }
 
 enum Situation {
@@ -108,6 +110,7 @@ impl Regression {
             anomaly,
             effort: Effort::of(spec.on.properties().cost, false),
             stays_brief: why_brief(&spec, report),
+            unplanned_faults: spec.inherited.unplanned_faults.keys().cloned().collect(),
             situation: Situation::Run(Box::new(Neighbours::of(spec, &run.test, &history, report)), needed),
             moved_from,
         })
@@ -125,6 +128,7 @@ impl Regression {
             stays_brief: steps.has_strict_suite().then_some(STRICT_SUITE),
             situation: Situation::Scenario(Box::new(steps)),
             moved_from: None,
+            unplanned_faults: Vec::new(),
         })
     }
 
@@ -190,6 +194,10 @@ impl Regression {
         }
         if let Some(why) = self.stays_brief.filter(|_| !positions.pauses.is_empty()) {
             remarks.push(format!("its faults cannot last longer, because {why}"));
+        }
+        if !self.unplanned_faults.is_empty() {
+            remarks
+                .push(format!("not tested under {}, like the stored run", self.unplanned_faults.join(", ")));
         }
         for remark in remarks {
             evidence += &format!("; {remark}");

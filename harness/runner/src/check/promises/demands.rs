@@ -13,13 +13,15 @@ use std::path::PathBuf;
 pub struct Demands {
     /// The names of the planned kinds of faults.
     pub faults: Vec<String>,
+    /// These faults with their variants, as `--nemesis` lists them.
+    pub list: String,
     /// Who has chosen these faults.
     pub choice: Choice,
     /// The kinds of faults that are not planned, with the reason.
     pub left_out: BTreeMap<FaultKind, String>,
     /// The steps of the scenario, and the promises that the test cannot try.
     pub promised: Promised,
-    /// Whether the faults were repaired, and the workload could then choose its own calls.
+    /// Whether the faults were repaired, and a workload has chosen the calls.
     pub recovery: bool,
     /// Whether the operations are those of the user.
     pub has_custom_operations: bool,
@@ -49,7 +51,8 @@ impl Demands {
         let spec = test.spec();
         let has_scenario =
             !test.promised.steps.is_empty() || spec.as_ref().is_some_and(|spec| spec.scenario.is_some());
-        let is_of_suite = spec.as_ref().is_some_and(|spec| spec.allow_missing && spec.operations.is_none());
+        let is_of_suite =
+            spec.as_ref().is_some_and(|spec| spec.allow_missing && !spec.has_picked_operations());
         let choice = if has_scenario {
             Choice::Scenario
         } else if !test.nemesis_optional {
@@ -64,10 +67,11 @@ impl Demands {
         let outside: Vec<OutsideFile> = files::optional_json(&run.path, outside::FILE).unwrap_or_default();
         Demands {
             faults: built_in.chain(test.application.faults.clone()).collect(),
+            list: test.nemesis_list.clone(),
             choice,
             left_out: test.left_out.clone().into_iter().chain(test.missing.clone()).collect(),
             promised: test.promised.clone(),
-            recovery: spec.is_some_and(|spec| !spec.no_heal && spec.operations.is_none()),
+            recovery: spec.is_some_and(|spec| !spec.no_heal && !spec.has_picked_operations()),
             has_custom_operations: test.application.operations.is_some(),
             unreachable_file: outside.into_iter().find(|file| file.is_read_again).map(|file| file.path),
         }

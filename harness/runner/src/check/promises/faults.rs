@@ -53,6 +53,29 @@ pub fn is_hollow(kind: &str, spans: &[FaultSpan<'_>], demands: &Demands) -> bool
     misses_data(kind, demands) || installed.all(is_lucky)
 }
 
+/// Returns the listed variants of faults of services that never took effect, such as `request:lose-reply`,
+/// although another variant of their kind did. The evidence for the kind says nothing about them.
+pub fn variants_without_effect(spans: &[FaultSpan<'_>], demands: &Demands) -> BTreeSet<String> {
+    let mut installed: BTreeMap<FaultKind, BTreeSet<String>> = BTreeMap::new();
+    for span in spans.iter().filter(|span| span.is_installed()) {
+        if let Some(variant) = span.fault.variant() {
+            installed.entry(span.fault.kind()).or_default().insert(variant);
+        }
+    }
+
+    let mut lacking = BTreeSet::new();
+    for fault in demands.list.split(',') {
+        let mut words = fault.split([':', '=', '@', '*']);
+        if let Some(kind) = words.next().and_then(FaultKind::named)
+            && let Some(variant) = words.next().and_then(|word| nemesis::describe(kind).variant(word))
+            && installed.get(&kind).is_some_and(|variants| !variants.contains(variant.name))
+        {
+            lacking.insert(format!("{kind}:{}", variant.name));
+        }
+    }
+    lacking
+}
+
 fn is_lucky(span: &FaultSpan<'_>) -> bool {
     matches!(span.result, Some((_, Injection::Installed(evidence))) if evidence.is_of_lucky_cut())
 }
@@ -247,5 +270,27 @@ impl CustomSuccesses {
             return None;
         }
         self.nodes.difference(&self.nodes_again).next().copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Evidence, Time};
+    use nemesis::Intent;
+
+    #[test]
+    fn a_listed_variant_is_named_if_only_others_of_its_kind_took_effect() {
+        let fault = Box::new(Intent::new(FaultKind::Request).variant("lose").record(vec![NodeId(1)]));
+        let result = Box::new(Injection::Installed(Evidence::from("POST /pay".to_owned())));
+        let mut history = History::new();
+        history.push(Time(0), Event::Inject(fault.clone())).unwrap();
+        history.push(Time(1), Event::Injected { fault, result }).unwrap();
+
+        let list =
+            "kill:loop,request:lose:share=20%,request:lose-reply,request:status=429,request:n1,dns:fail";
+        let demands = Demands { list: list.to_owned(), ..Demands::default() };
+        let lacking = variants_without_effect(&checkers::fault_spans(&history), &demands);
+        assert_eq!(Vec::from_iter(lacking), ["request:lose-reply", "request:status"]);
     }
 }

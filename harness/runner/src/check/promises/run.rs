@@ -170,6 +170,12 @@ fn of_faults(
         }
     }
 
+    for variant in faults::variants_without_effect(spans, demands) {
+        promises.leave_out(
+            variant,
+            "this variant never took effect; raise --time-limit, or test it alone with --nemesis",
+        );
+    }
     for (kind, why) in &demands.promised.unplanned_faults {
         promises.add(format!("{OF_FAULT}{kind}"), Standing::NotTested(why.clone()));
     }

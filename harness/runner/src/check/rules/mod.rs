@@ -273,7 +273,7 @@ pub fn analysis(
     let course: Option<scenario::Course> = files::optional_json(&run.path, scenario::FILE);
     if demands.choice == Choice::Scenario {
         scenario::conclude(&mut reports, course.as_ref(), history);
-    } else if test.spec().is_some_and(|spec| spec.has_written_steps() && spec.operations.is_some()) {
+    } else if test.spec().is_some_and(|spec| spec.has_written_steps() && spec.has_picked_operations()) {
         scenario::excuse_brevity(&mut reports, history);
     }
     let promises = promises::of_run(history, &mut reports, &demands, course.as_ref());

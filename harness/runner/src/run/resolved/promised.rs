@@ -19,6 +19,7 @@ impl Resolved {
             unplanned_faults: faults.unplanned.clone(),
             other_guarantees: self.other_guarantees(),
             nonblocking: self.owes_nonblocking(),
+            whole_load: self.test.spec.inherited.whole_load,
         }
     }
 

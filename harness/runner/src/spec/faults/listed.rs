@@ -31,7 +31,7 @@ fn names_manifests(spec: &TestSpec) -> bool {
 
 impl FaultPlanner<'_> {
     /// Returns the names of the kinds that the test owes, but that are not among the `planned` ones. Each has
-    /// the reason and the remedy.
+    /// the reason and the remedy. A test that repeats a run owes what that run has owed.
     pub(super) fn unplanned(
         self,
         requested: &RequestedFaults,
@@ -42,7 +42,11 @@ impl FaultPlanner<'_> {
             RequestedFaults::Listed(file) => file.list.faults == Selection::All,
             RequestedFaults::Tolerated | RequestedFaults::Plan(_) => false,
         };
-        let mut unplanned = BTreeMap::new();
+        // A scenario has its own steps as promises, also if it was shrunk from a recorded run.
+        let mut unplanned = match self.spec.scenario {
+            Some(_) => BTreeMap::new(),
+            None => self.spec.inherited.unplanned_faults.clone(),
+        };
         if !wants_all || !owes_listed_faults(self.spec, self.system) {
             return unplanned;
         }

@@ -87,6 +87,18 @@ fn a_test_owes_the_faults_that_a_user_has_listed_unless_an_option_narrows_them()
 }
 
 #[test]
+fn a_variant_of_a_recorded_run_owes_the_faults_that_this_run_could_not_inject() {
+    let mut recorded = with_faults("raft", "kill");
+    recorded.inherited.unplanned_faults.insert("crash".to_owned(), "no power switch".to_owned());
+    recorded.inherited.whole_load = true;
+    let shrunk = recorded.clone().following(crate::spec::Operations::default(), Faults::of_steps(Vec::new()));
+    assert!(shrunk.has_picked_operations());
+    for spec in [&recorded, &shrunk] {
+        assert_eq!(planned_for(spec, 1).unwrap().unplanned, recorded.inherited.unplanned_faults);
+    }
+}
+
+#[test]
 fn unsupported_faults_are_refused_without_allow_missing() {
     let refused = planned_with("kill,crash").unwrap_err().to_string();
     assert!(refused.contains("no power switch") && refused.contains("--allow-missing"), "{refused}");
