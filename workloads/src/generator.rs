@@ -18,6 +18,10 @@ pub trait Generator: Send {
 
     /// Makes this many of a thousand calls reads, if the generator is one that allows this.
     fn set_share_of_reads(&mut self, _permille: u16) {}
+
+    /// Learns that the faults wait for the system, and that they and the end of the main phase come this much
+    /// later. It is called again and again while they wait.
+    fn postpone(&mut self, _by: std::time::Duration) {}
 }
 
 /// The state of the run from which a generator decides its next step.

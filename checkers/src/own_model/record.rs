@@ -215,6 +215,11 @@ impl Request {
     pub fn of(call: &Call) -> Option<Request> {
         call.as_own()?.arguments.parse()
     }
+
+    /// Returns whether it is meant to change the data of its space.
+    pub fn is_write(&self) -> bool {
+        matches!(self.role, Role::Setup | Role::Subject | Role::Twin) && !self.step.is_read()
+    }
 }
 
 impl Answer {

@@ -22,6 +22,8 @@ pub struct State {
     pub workers: u32,
     /// When the final phase has begun.
     pub finale: Option<Time>,
+    /// How long the faults have waited for the system, in all.
+    pub delay: Duration,
     /// Whether the function wants the main phase to end.
     pub ends_main: bool,
     /// The events that the function has not taken yet.
@@ -147,6 +149,10 @@ impl Generator for Phase {
             Some(DueCall { node, call, .. }) => GeneratorStep::Call { process, call, node: Some(node) },
             None => GeneratorStep::Done,
         }
+    }
+
+    fn postpone(&mut self, by: Duration) {
+        self.state.lock().delay += by;
     }
 
     /// Both generators observe all events, so only one of them records them.

@@ -9,6 +9,9 @@
 //!
 //! The *epoch* grows whenever a fault that can affect data changes. In a new epoch, the session waits until
 //! the system answers, logs in again, and assesses all tasks anew.
+//!
+//! While the faults wait for a system that seems stuck, the time for experiments stands still, and the
+//! session repeats a read and a write on each node. The monitor of progress judges their answers.
 
 use super::Conditions;
 use super::script::Clients;
@@ -102,6 +105,12 @@ pub struct Session {
     last_answer: Option<Answer>,
     /// A read that shows whether the system is back.
     probe: Option<Sent>,
+    /// The first write that has succeeded. It needs no earlier write, so a new space can repeat it.
+    first_write: Option<Step>,
+    /// Whether a read has succeeded, and was then sent to each node.
+    has_met_nodes: bool,
+    /// How long the faults had waited when the nodes were last probed for that reason.
+    probed_delay: Duration,
     clock: CalmClock,
     /// The time on `clock` of the last write or settled look of each space.
     last_activity: BTreeMap<String, Duration>,
@@ -177,6 +186,9 @@ impl Session {
             background: BTreeMap::new(),
             last_answer: None,
             probe: None,
+            first_write: None,
+            has_met_nodes: false,
+            probed_delay: Duration::ZERO,
             clock: CalmClock::default(),
             last_activity: BTreeMap::new(),
             repaired: Duration::ZERO,
@@ -197,7 +209,18 @@ impl Session {
     pub fn progress(&self) -> f64 {
         let Conditions { time_limit, settle, .. } = self.conditions;
         let time = time_limit.saturating_sub(2 * settle).max(time_limit / 4);
-        if self.is_final() { 1.0 } else { self.now().since(self.begin).div_duration_f64(time) }
+        if self.is_final() { 1.0 } else { self.elapsed().div_duration_f64(time) }
+    }
+
+    /// Returns the time since the beginning, without that in which the faults have waited for the system.
+    fn elapsed(&self) -> Duration {
+        let state = self.clients.state();
+        state.now.since(self.begin).saturating_sub(state.delay)
+    }
+
+    /// Returns whether the faults have waited for the system since its nodes were last probed.
+    fn is_awaited(&self) -> bool {
+        self.clients.state().delay > self.probed_delay
     }
 
     /// Returns whether the time of the final phase is used up.
@@ -293,6 +316,9 @@ impl Session {
             }
         }
         let answer = self.last_answer.take().filter(Answer::is_of_system);
+        if request.is_write() && answer.as_ref().is_some_and(Answer::is_success) {
+            self.first_write.get_or_insert_with(|| request.step.clone());
+        }
 
         if matches!(request.role, Role::Setup | Role::Twin)
             && answer.as_ref().is_some_and(|answer| answer.status == ACCEPTED)
@@ -387,6 +413,13 @@ impl Session {
             let sent = request.sent.clone();
             self.probe.get_or_insert_with(|| sent.clone());
             let answer = self.send(node, request).await?;
+            // Only a node that has served can be told from a follower when it refuses all requests later.
+            if answer.is_success() && !std::mem::replace(&mut self.has_met_nodes, true) {
+                let nodes = self.clients.state().nodes.clone();
+                for other in nodes.into_iter().filter(|other| *other != node) {
+                    self.repeat_read(other, sent.clone()).await;
+                }
+            }
             // A space that has settled gets no more writes, so this read keeps succeeding.
             if wait != Wait::None && answer.is_success() {
                 self.probe = Some(sent);
@@ -564,8 +597,10 @@ impl Session {
 
     /// Waits until no fault is in force and the system answers, and then logs in again.
     async fn await_calm(&mut self) {
+        self.probe_if_awaited().await;
         while (!self.evidence.is_calm() || self.epoch != self.evidence.epoch) && !self.is_over() {
             self.pause().await;
+            self.probe_if_awaited().await;
             if self.send_probe().await && self.evidence.is_calm() {
                 self.epoch = self.evidence.epoch;
                 self.repaired = self.clock.time;
@@ -581,12 +616,36 @@ impl Session {
     /// whether the system has answered; `true` if there has been no read yet.
     async fn send_probe(&mut self) -> bool {
         let Some(sent) = self.probe.clone() else { return true };
+        self.repeat_read(self.node(0), sent).await
+    }
+
+    /// Repeats a read outside of any look. Returns whether the system has answered.
+    async fn repeat_read(&mut self, node: NodeId, sent: Sent) -> bool {
         let request = Request {
             sent,
             step: Step { operation: "probe".to_owned(), ..Step::default() },
             ..Request::default()
         };
-        self.send(self.node(0), request).await.is_some()
+        self.send(node, request).await.is_some()
+    }
+
+    /// Repeats a read and a write on each node if the faults wait for the system. Each write gets a new space
+    /// that belongs to no trial.
+    async fn probe_if_awaited(&mut self) {
+        if !self.is_awaited() {
+            return;
+        }
+        self.probed_delay = self.clients.state().delay;
+        let nodes = self.clients.state().nodes.clone();
+        for node in nodes {
+            if let Some(sent) = self.probe.clone() {
+                self.repeat_read(node, sent).await;
+            }
+            if let Some(step) = self.first_write.clone() {
+                let space = self.new_space();
+                self.send(node, self.request(&space, 0, &step, Role::Setup)).await;
+            }
+        }
     }
 
     /// Makes the requests that are due. Returns whether some tasks still have work pending.
@@ -609,12 +668,12 @@ impl Session {
         self.tasks.iter().any(|task| !task.needs.is_empty() || task.epoch != self.evidence.epoch)
     }
 
-    /// Makes the requests of a task that are due now. Returns `false` if a fault, the end of the run or a
-    /// missing answer has stopped them.
+    /// Makes the requests of a task that are due now. Returns `false` if a fault, the end of the run, a wait
+    /// for the system or a missing answer has stopped them.
     async fn satisfy_due_needs(&mut self, task: &Task) -> bool {
         let due: Vec<_> = task.needs.iter().filter(|need| self.is_due(need)).collect();
         for need in due {
-            if self.epoch != self.evidence.epoch || self.is_over() {
+            if self.epoch != self.evidence.epoch || self.is_over() || self.is_awaited() {
                 return false;
             }
             if self.satisfy(task, need).await.is_none() {
@@ -653,7 +712,7 @@ impl Session {
         }
 
         if let Some(after) = self.conditions.last_writes {
-            self.work_until(self.begin + after).await;
+            self.work_until(after).await;
             self.make_last_writes().await;
         }
 
@@ -683,16 +742,17 @@ impl Session {
 
     /// Goes on with the assessments until the time limit, and then repeats experiments until `end`. These
     /// are not compared: they only give the faults of that time something to act on.
-    async fn work_until(&mut self, end: Time) {
-        let end_of_assessments = end.min(self.begin + self.conditions.time_limit);
-        while self.now() < end_of_assessments && !self.is_final() {
+    async fn work_until(&mut self, end: Duration) {
+        let end_of_assessments = end.min(self.conditions.time_limit);
+        while self.elapsed() < end_of_assessments && !self.is_final() {
             self.catch_up().await;
             self.pause().await;
         }
 
         let trials = self.covering_trials();
         let mut turns = trials.iter().cycle();
-        while self.now() < end && !self.is_final() {
+        while self.elapsed() < end && !self.is_final() {
+            self.probe_if_awaited().await;
             if let Some(trial) = turns.next() {
                 self.prepare(trial).await;
             }

@@ -1,5 +1,6 @@
 //! Groups calls into classes, and decides whether an outcome shows that the system works.
 
+use crate::own_model::{self, Interruption, Outline, Request, Role};
 use history::{Call, FailReason, Key, Mop, Outcome, Reply, UnknownReason};
 use std::fmt::{self, Display, Formatter};
 
@@ -24,6 +25,11 @@ pub enum Class {
     Locks,
     /// Requests for the leader. Only an answer that names one is a success.
     Elections,
+    /// The requests of the workload for any API that read. Its endpoints have no classes of their own,
+    /// because a working service may never serve some of them.
+    ApiReads,
+    /// The requests of that workload that write.
+    ApiWrites,
     /// The custom operation with this name.
     Custom(String),
 }
@@ -42,6 +48,9 @@ pub struct KeyedOperation {
 pub enum Answer {
     /// The system has executed the call, or has rejected it as a working system does.
     Served,
+    /// An API has answered with an error that may be right for this request. It is not stuck, but has not
+    /// shown that it serves such calls either.
+    Rejected,
     /// The node is not the leader.
     Redirected,
     /// The call was aborted, limited or not understood. A working system does not do that for ever.
@@ -77,14 +86,28 @@ impl Class {
             Call::Dequeue { .. } => Class::Dequeues,
             Call::Acquire { lease_ms: Some(_), .. } => Class::Locks,
             Call::Leader => Class::Elections,
-            Call::Custom(custom) => Class::Custom(custom.name.clone()),
+            // These calls reach no node.
+            Call::Custom(_) if Outline::of(call).is_some() || Interruption::of(call).is_some() => {
+                return None;
+            }
+            Call::Custom(custom) => match Request::of(call) {
+                Some(request) if request.role == Role::Login => return None,
+                Some(request) if request.is_write() => Class::ApiWrites,
+                Some(_) => Class::ApiReads,
+                None => Class::Custom(custom.name.clone()),
+            },
             _ => return None,
         })
     }
 
     /// Returns whether its calls change nothing.
     pub fn only_reads(&self) -> bool {
-        matches!(self, Class::Reads | Class::Elections)
+        matches!(self, Class::Reads | Class::Elections | Class::ApiReads)
+    }
+
+    /// Returns whether its calls are requests of the workload for any API.
+    pub fn is_of_api(&self) -> bool {
+        matches!(self, Class::ApiReads | Class::ApiWrites)
     }
 
     /// Returns whether it is a custom operation.
@@ -94,6 +117,19 @@ impl Class {
 
     /// Returns what an outcome of one of its calls shows.
     pub fn answer(&self, outcome: &Outcome) -> Answer {
+        // A history has each status of an API as `ok`.
+        if self.is_of_api()
+            && let Some(answer) = own_model::Answer::of_any_status(outcome)
+        {
+            return if answer.is_success() {
+                Answer::Served
+            } else if answer.is_of_system() || answer.is_limited() {
+                Answer::Rejected
+            } else {
+                Answer::Unavailable
+            };
+        }
+
         // A working system rejects these calls if it has other data, and may say that in its own words.
         let is_conditional = !matches!(self, Class::Reads | Class::Writes | Class::Ids | Class::Elections);
         match outcome {
@@ -120,8 +156,8 @@ impl Display for Class {
     /// Writes the calls of the class in the plural.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Class::Reads => "reads",
-            Class::Writes => "writes",
+            Class::Reads | Class::ApiReads => "reads",
+            Class::Writes | Class::ApiWrites => "writes",
             Class::Swaps => "compare-and-sets",
             Class::Removals => "removals",
             Class::Transfers => "transfers",
@@ -176,5 +212,36 @@ fn key_of(mop: &Mop) -> Option<Key> {
             Some(*key)
         }
         Mop::Poll => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Monitor, Sensitivity};
+    use super::*;
+    use history::{Event, JsonText, NodeId, ProcessId, Time};
+
+    /// Returns the suspects after an API has answered one write each second with these statuses.
+    fn suspects(statuses: &[u16]) -> Vec<String> {
+        let mut monitor = Monitor::new(false);
+        let mut now = Time::ZERO;
+        for status in statuses {
+            let process = ProcessId(0);
+            let call = Request { role: Role::Setup, ..Request::default() }.call();
+            monitor.observe(now, &Event::Invoke { process, node: NodeId(1), call });
+            now = now + std::time::Duration::from_secs(1);
+            let value = JsonText::of(&serde_json::json!({ "status": status }));
+            monitor.observe(now, &Event::Complete { process, outcome: Outcome::Ok(Reply::Custom { value }) });
+        }
+        let suspects = monitor.suspects(now, Sensitivity::Lasting, &[NodeId(1)]);
+        suspects.iter().map(|suspect| suspect.subject.to_string()).collect()
+    }
+
+    #[test]
+    fn an_api_is_suspected_only_while_its_statuses_say_that_it_is_unavailable() {
+        assert_eq!(suspects(&[200, 502, 503, 504]), ["writes"]);
+        for status in [201, 400, 404, 409, 429, 500] {
+            assert!(suspects(&[200, 503, 503, 503, status, status, status]).is_empty(), "{status}");
+        }
     }
 }

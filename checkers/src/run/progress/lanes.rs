@@ -65,6 +65,10 @@ impl Lane {
             self.failures = None;
             return;
         }
+        if attempt.answer == Answer::Rejected {
+            self.failures = None;
+            return;
+        }
         // A call can time out after a later one has succeeded.
         if self.last_success.as_ref().is_some_and(|success| success.began > attempt.began) {
             return;
@@ -118,7 +122,7 @@ impl Lanes {
         if attempt.period == Some(0) {
             self.learn_roles(attempt);
         }
-        self.has_failed |= attempt.answer != Answer::Served;
+        self.has_failed |= !matches!(attempt.answer, Answer::Served | Answer::Rejected);
         self.all.record(attempt);
 
         let of_node = self.nodes.entry(attempt.node).or_default();

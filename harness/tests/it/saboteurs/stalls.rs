@@ -163,8 +163,6 @@ fn custom_operations() {
 fn soak_api() {
     // Each experiment has new keys, and its pair of requests needs two nodes that accept them.
     let row = Row::full().without("key").without("followers").without("slow-election");
-    // To the monitor, a status of an API is an answer. Such a stall shows only as missing evidence.
-    let row = Row { codes_of_stalls: &[1, 2], ..row };
     row.check(&project(), &[&format!("{SIMULATED} --workload api --time-limit 2m --rate 5")]);
 }
 

@@ -40,7 +40,11 @@ impl Engine<'_> {
             let mut wake_up = end;
             if let Some(executor) = plan.as_deref_mut() {
                 let next_fault = self.record_due_faults(executor)?;
-                end = end + std::mem::take(&mut self.state.service.delay);
+                let delay = std::mem::take(&mut self.state.service.delay);
+                if !delay.is_zero() {
+                    end = end + delay;
+                    self.workload.main.postpone(delay);
+                }
                 wake_up = end.min(next_fault).min(self.state.requests.wake_up);
             }
             match self.record_due_calls(phase)? {

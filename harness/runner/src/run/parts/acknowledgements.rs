@@ -1,7 +1,7 @@
 //! Reports acknowledged writes to the plan, for the faults that wait for one: `kill@acknowledged`.
 
 use crate::run::engine::{Notice, Overtime, POLL_INTERVAL, Part, State};
-use checkers::own_model::{Answer, Outline, Request, Role};
+use checkers::own_model::{Answer, Outline, Request};
 use cluster::HarnessError;
 use history::{Call, Event, NodeId, Outcome, ProcessId, Time};
 use nemesis::Executor;
@@ -41,9 +41,7 @@ impl Acknowledgements {
             Writes::Calls(reads) => {
                 !call.is_read() && call.as_own().is_none_or(|custom| !reads.contains(&custom.name))
             }
-            Writes::Requests => Request::of(call).is_some_and(|request| {
-                matches!(request.role, Role::Setup | Role::Subject | Role::Twin) && !request.step.is_read()
-            }),
+            Writes::Requests => Request::of(call).is_some_and(|request| request.is_write()),
             Writes::LastOfApi => Outline::of(call).is_some_and(|outline| outline.last_spaces.is_some()),
         }
     }

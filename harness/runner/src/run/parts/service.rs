@@ -197,7 +197,10 @@ impl<'r> AwaitService<'r> {
         // A system under load always has new failures, so later ones are left to the next wait.
         let latest = wait.began.max(monitor.calm_since()) + SLOW_START;
         let suspect = self.suspects(wait.reason, now, state).into_iter().find(|suspect| {
-            let is_tried = self.can_probe(&suspect.subject) || suspect.last_failure.ended >= recently;
+            // The workload for an API makes its own probes, because only it knows which data they may change.
+            let is_tried = self.can_probe(&suspect.subject)
+                || suspect.subject.class.is_of_api()
+                || suspect.last_failure.ended >= recently;
             is_tried && suspect.first_failure.began <= latest
         });
         let is_too_long = waited >= 2 * terms.patience;
