@@ -84,6 +84,7 @@ pub mod synthetic;
 mod testing;
 mod threads;
 pub mod transactions;
+mod unwritten;
 mod verdict;
 
 pub use budget::Budget;

@@ -19,9 +19,10 @@
 
 use crate::consistency::linearizable::OpExplainer;
 use crate::explanation::hints;
+use crate::unwritten::{ABORTED_READ, GARBAGE_READ, unwritten_reads};
 use crate::{Anomaly, Budget, Checker, Report};
 use history::wording::joined;
-use history::{Call, FailReason, History, Key, Op, Outcome, ProcessId, Reply, Value};
+use history::{Call, CallKind, FailReason, History, Key, Op, Outcome, ProcessId, Reply, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -485,6 +486,7 @@ impl Checker for Sessions {
             };
             *unchecked.entry(reason).or_default() += 1;
         }
+        anomalies.extend(unwritten_reads(history, &[CallKind::Read, CallKind::Cas, CallKind::Elements]));
         let skipped: usize = unchecked.values().sum();
         let checked = objects.len() - skipped;
         let summary = format!("{checked} objects satisfy each guarantee separately");
@@ -492,6 +494,7 @@ impl Checker for Sessions {
         let mut report = if !anomalies.is_empty() {
             let violated: Vec<&str> = names
                 .into_iter()
+                .chain([GARBAGE_READ, ABORTED_READ])
                 .filter(|name| anomalies.iter().any(|anomaly| anomaly.name == *name))
                 .collect();
             Report::invalid(self.name(), violated.join(", "), anomalies.clone())
@@ -545,6 +548,13 @@ mod tests {
     }
 
     #[test]
+    fn a_read_returns_only_what_may_have_been_written() {
+        assert_eq!(violated("A:w1; B:r7"), [GARBAGE_READ]);
+        assert_eq!(violated("A:app1; B:r{7,1}"), [GARBAGE_READ]);
+        assert_eq!(violated("A:w1[0,1]!; B:r1[2,3]"), [ABORTED_READ]);
+    }
+
+    #[test]
     fn objects_without_an_order_of_versions_are_unknown() {
         for (text, reason) in [
             ("A:add1; A:add2; B:r{1,2}; B:r{2,1}", "1 because the elements of a set have no order"),
@@ -591,7 +601,10 @@ mod tests {
             let expected: Vec<&str> =
                 (0..4).filter(is_violated).map(|guarantee| Guarantee::ALL[guarantee].name()).collect();
             let script = script.join("; ");
-            assert_eq!(violated(&script), expected, "{script}");
+            // Some of the versions that are read may not be written.
+            let mut found = violated(&script);
+            found.retain(|name| name != GARBAGE_READ);
+            assert_eq!(found, expected, "{script}");
         }
     }
 

@@ -17,8 +17,9 @@
 
 use crate::explanation::hints;
 use crate::explanation::phrase::{removals, written_twice};
+use crate::unwritten::unwritten_reads;
 use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, History, Key, Mop, MopResult, Op, Outcome, ProcessId, Reply, Value};
+use history::{Call, CallKind, History, Key, Mop, MopResult, Op, Outcome, ProcessId, Reply, Value};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -99,6 +100,7 @@ impl Checker for InsertOrder {
             }
             Err(why) => unknown_reason = Some(why),
         }
+        anomalies.extend(unwritten_reads(history, &[CallKind::Elements, CallKind::Txn]));
         if reads == 0 && unknown_reason.is_none() {
             unknown_reason = Some(hints::too_little("no read succeeded"));
         }
@@ -276,6 +278,8 @@ mod tests {
             ("A add 2 ?; B add 1 ok; C add 2 ok; D elements [2]", Verdict::Valid, Verdict::Valid),
             ("A add 1 ok; A add 2 ok; B add 2 ok; C elements [2]", Verdict::Invalid, Verdict::Valid),
             ("A add 1 ok; A add 2 ok; A add 2 ok; C elements [2]", Verdict::Invalid, Verdict::Invalid),
+            ("A add 1 fail; C elements [1]", Verdict::Invalid, Verdict::Invalid),
+            ("A txn w1=1; C txn r1=7 r2=nil", Verdict::Invalid, Verdict::Invalid),
             ("A add 1 ok", Verdict::Unknown, Verdict::Unknown),
             // The earlier element was removed.
             ("A add 1 ok; A add 2 ok; A remove 1 ok; C elements [2]", Verdict::Unknown, Verdict::Unknown),

@@ -10,12 +10,13 @@
 
 use crate::explanation::hints;
 use crate::explanation::phrase::written_twice;
+use crate::unwritten::{ABORTED_READ, GARBAGE_READ, unwritten_reads};
 use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, History, Key, Mop, MopResult, Op, Outcome, Reply, Value};
+use history::{Call, CallKind, History, Key, Mop, MopResult, Op, Outcome, Reply, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks that no two reads observe two independent writes in opposite orders, which is called a long fork.
-/// Every key must be written only once.
+/// Every key must be written only once, and reads must return only what may have been written.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LongFork;
 
@@ -41,6 +42,10 @@ impl Checker for LongFork {
     /// Two contradictory reads stay contradictory, whatever follows.
     fn supports_online(&self) -> bool {
         true
+    }
+
+    fn is_final(&self, anomaly: &str) -> bool {
+        ![GARBAGE_READ, ABORTED_READ].contains(&anomaly)
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
@@ -80,6 +85,7 @@ impl Checker for LongFork {
             readings.sort_by_key(|reading| (reading.values.values().flatten().count(), reading.invoked));
             anomalies.extend(readings.windows(2).filter_map(|pair| fork(&pair[0], &pair[1])));
         }
+        anomalies.extend(unwritten_reads(history, &[CallKind::Txn]));
         let unknown_reason =
             (reads == 0).then(|| hints::too_little("no read of several registers succeeded"));
         let summary = format!("{reads} reads of {} groups saw the writes in one order", groups.len());
@@ -138,6 +144,7 @@ fn fork(less: &Reading, more: &Reading) -> Option<Anomaly> {
 mod tests {
     use super::*;
     use crate::Verdict;
+    use crate::testing::assert_checked;
     use crate::testing::script::script;
     use history::text;
 
@@ -147,15 +154,28 @@ mod tests {
             ("A txn w1=1; B txn w2=2; C txn r1=1 r2=nil; D txn r1=1 r2=2", Verdict::Valid),
             ("A txn w1=1; B txn w2=2; C txn r1=1 r2=nil; D txn r1=nil r2=2", Verdict::Invalid),
             ("A txn w1=1; B txn w2=2; C txn r1=1 r2=nil; D txn r1=nil r2=2 !", Verdict::Valid),
-            ("A txn w1=1; C txn r1=1 r2=nil r3=nil; D txn r1=nil r2=2 r3=3", Verdict::Invalid),
+            ("A txn w1=1; B txn w2=2 w3=3; C txn r1=1 r2=nil r3=nil; D txn r1=nil r2=2 r3=3", Verdict::Invalid),
             ("A txn w1=1; C txn r1=1 r2=nil; D txn r1=7 r2=nil", Verdict::Invalid),
             ("A txn w1=1; A txn w1=2; C txn r1=1 r2=nil", Verdict::Unknown),
             ("A txn w1=1 !; A txn w1=2; C txn r1=2 r2=nil", Verdict::Valid),
             ("A txn w1=1; C txn r1=1", Verdict::Unknown),
-            ("C txn r1=1 r2=nil; D txn r3=nil r4=2", Verdict::Valid),
+            ("A txn w1=1; B txn w4=2; C txn r1=1 r2=nil; D txn r3=nil r4=2", Verdict::Valid),
         ] {
             let report = LongFork.report(&script(text));
             assert_eq!(report.verdict, verdict, "{text}: {}", report.summary);
+        }
+    }
+
+    #[test]
+    fn a_read_returns_only_what_may_have_been_written() {
+        for (text, verdict, name) in [
+            ("A txn w1=1 ?; C txn r1=1 r2=nil", Verdict::Valid, ""),
+            ("A txn w1=1 !; C txn r1=1 r2=nil", Verdict::Invalid, "aborted read"),
+            ("A txn w1=1; C txn r1=7 r2=nil", Verdict::Invalid, "garbage-read"),
+            ("A txn w1=1; C txn r1=1 r2=1", Verdict::Invalid, "garbage-read"),
+            ("A txn w1=1; C txn r1=7", Verdict::Invalid, "garbage-read"),
+        ] {
+            assert_checked(&LongFork, text, verdict, name);
         }
     }
 
@@ -181,6 +201,7 @@ mod tests {
                 format!("C txn {}", (0..3).map(part).collect::<Vec<_>>().join(" "))
             };
             let text = reads.iter().map(word).collect::<Vec<_>>().join("; ");
+            let text = format!("A txn w0=1; A txn w1=1; A txn w2=1; {text}");
             let comparable = reads.iter().all(|a| reads.iter().all(|b| a & b == *a || a & b == *b));
             let expected = if comparable { Verdict::Valid } else { Verdict::Invalid };
             assert_eq!(LongFork.report(&script(&text)).verdict, expected, "{text}");

@@ -15,8 +15,9 @@
 
 use crate::explanation::hints;
 use crate::explanation::phrase::removals;
+use crate::unwritten::unwritten_reads;
 use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, History, Key, Op, Outcome, Value};
+use history::{Call, CallKind, History, Key, Op, Value};
 use std::collections::BTreeMap;
 
 /// Checks that the timestamps that the system gave to the rows of a table agree with the order in which the
@@ -78,7 +79,7 @@ impl Checker for Monotonic {
                 anomalies.push(anomaly("stamps out of order", key, explanation, read, &began));
             }
 
-            // Look for rows that are duplicated, lost, or present although their addition failed.
+            // Look for rows that are duplicated or lost.
             let mut copies: BTreeMap<Value, usize> = BTreeMap::new();
             for (_, value) in rows {
                 *copies.entry(*value).or_default() += 1;
@@ -94,20 +95,13 @@ impl Checker for Monotonic {
             }
             for op in ops.iter().filter(|op| op.completed < Some(read.invoked)) {
                 let Call::Add { value, .. } = op.call else { continue };
-                match op.outcome {
-                    Outcome::Ok(_) if !copies.contains_key(value) => {
-                        let explanation = format!("{value} was acknowledged, but is missing.");
-                        anomalies.push(anomaly("lost row", key, explanation, read, &[op.invoked]));
-                    }
-                    Outcome::Fail(_) if copies.contains_key(value) && !additions.contains_key(value) => {
-                        let explanation =
-                            format!("{value} is present, though its addition certainly failed.");
-                        anomalies.push(anomaly("aborted read", key, explanation, read, &[op.invoked]));
-                    }
-                    _ => {}
+                if op.outcome.is_ok() && !copies.contains_key(value) {
+                    let explanation = format!("{value} was acknowledged, but is missing.");
+                    anomalies.push(anomaly("lost row", key, explanation, read, &[op.invoked]));
                 }
             }
         }
+        anomalies.extend(unwritten_reads(history, &[CallKind::Watch]));
 
         let unknown_reason = match (reads, checked_rows) {
             _ if removed.is_some() => removed,
@@ -190,7 +184,7 @@ mod tests {
     use crate::Verdict;
     use crate::testing::assert_checked;
     use crate::testing::cases::cases;
-    use history::{Event, NodeId, ProcessId, Reply, Rng, Time, UnknownReason};
+    use history::{Event, NodeId, Outcome, ProcessId, Reply, Rng, Time, UnknownReason};
 
     #[test]
     fn timestamps_order_the_rows() {
@@ -223,7 +217,8 @@ mod tests {
             // The order of the additions counts, not the size of the numbers.
             ("A add 2 ok; A add 1 ok; B watch 0 [10:2 20:1]", Verdict::Valid, ""),
             ("A add 2 ok; A add 1 ok; B watch 0 [10:1 20:2]", Verdict::Invalid, "stamps out of order"),
-            ("B watch 0 [10:1]", Verdict::Unknown, ""),
+            ("A add 1 ok; B watch 0 [10:1 20:7]", Verdict::Invalid, "garbage-read"),
+            ("A write 1 ok; B watch 0 [10:1]", Verdict::Unknown, ""),
             ("A add 1 ok; A remove 1 ok; B watch 0 []", Verdict::Unknown, ""),
             ("A add 1 ok", Verdict::Unknown, ""),
         ] {

@@ -20,8 +20,9 @@ mod tests;
 
 use crate::explanation::hints;
 use crate::transactions::atomicity::txn_id;
+use crate::unwritten::{GARBAGE_READ, unwritten_reads};
 use crate::{Anomaly, Budget, Checker, FaultSpan, Report, fault_spans};
-use history::{Call, Event, Fault, History, Key, Mop, NodeId, Op, Phase, Time, Value};
+use history::{Call, CallKind, Event, Fault, History, Key, Mop, NodeId, Op, Phase, Time, Value};
 use reads::{Read, Reads, Sighting, Visibility, Writers, has_read};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -88,7 +89,9 @@ impl Checker for TornCommit {
                 }
             }
         }
-        anomalies.extend(evidence.unwritten_values());
+        // A read of a failed write may only have been early, which `Evidence::aborted_read` considers.
+        let unwritten = unwritten_reads(history, &[CallKind::Txn]);
+        anomalies.extend(unwritten.into_iter().filter(|anomaly| anomaly.name == GARBAGE_READ));
 
         let unknown_reason =
             (complete == 0).then(|| hints::ends_early("no final read contains a write of a transaction"));
@@ -301,26 +304,6 @@ impl<'h> Evidence<'h> {
                 format!("Transaction {} certainly failed, but {name} of {key} contains its write.", txn.id);
             Some(Anomaly::new("aborted read", None, explanation, [read.op.invoked, txn.op.invoked]))
         })
-    }
-
-    /// Finds the reads of values that no transaction has written to their key.
-    fn unwritten_values(&self) -> Vec<Anomaly> {
-        let mut unwritten = self.reads.sightings.clone();
-        for op in self.history.ops() {
-            let Call::Txn { mops } = op.call else { continue };
-            for mop in mops {
-                if let Mop::Write { key, value } | Mop::Append { key, value } = mop {
-                    unwritten.remove(&(*key, *value));
-                }
-            }
-        }
-        let mut anomalies = Vec::new();
-        for ((key, value), sighting) in unwritten {
-            let explanation =
-                format!("A read of {key} returned {value}, which no transaction has written to it.");
-            anomalies.push(Anomaly::new("garbage-read", Some(key), explanation, [sighting.first.op.invoked]));
-        }
-        anomalies
     }
 }
 
