@@ -139,6 +139,19 @@ fn only_two_phase_commit_blocks_and_a_run_without_a_failed_coordinator_does_not_
     assert!(project.read("store/latest/verdict.json").contains("\"blocking\""));
 }
 
+#[test]
+fn a_test_that_expects_no_blocking_lets_coordinators_fail() {
+    let project = Project::empty();
+    for (protocol, code, summary) in
+        [("two-phase", 1, "NB"), ("paxos-commit", 0, "without their coordinator")]
+    {
+        let options = "--expect atomic-nonblocking --time-limit 2s --rate 20 --nemesis kill";
+        project.expect(code, &format!("test {protocol} --on sim --seed 1 {options}"));
+        let report = &project.reports()["atomicity"];
+        assert!(report["summary"].to_string().contains(summary), "{protocol}: {report}");
+    }
+}
+
 /// Outages are long enough to count as blocking.
 #[test]
 #[ignore = "soak: needs many long faults"]

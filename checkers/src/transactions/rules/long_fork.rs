@@ -154,7 +154,10 @@ mod tests {
             ("A txn w1=1; B txn w2=2; C txn r1=1 r2=nil; D txn r1=1 r2=2", Verdict::Valid),
             ("A txn w1=1; B txn w2=2; C txn r1=1 r2=nil; D txn r1=nil r2=2", Verdict::Invalid),
             ("A txn w1=1; B txn w2=2; C txn r1=1 r2=nil; D txn r1=nil r2=2 !", Verdict::Valid),
-            ("A txn w1=1; B txn w2=2 w3=3; C txn r1=1 r2=nil r3=nil; D txn r1=nil r2=2 r3=3", Verdict::Invalid),
+            (
+                "A txn w1=1; B txn w2=2 w3=3; C txn r1=1 r2=nil r3=nil; D txn r1=nil r2=2 r3=3",
+                Verdict::Invalid,
+            ),
             ("A txn w1=1; C txn r1=1 r2=nil; D txn r1=7 r2=nil", Verdict::Invalid),
             ("A txn w1=1; A txn w1=2; C txn r1=1 r2=nil", Verdict::Unknown),
             ("A txn w1=1 !; A txn w1=2; C txn r1=2 r2=nil", Verdict::Valid),

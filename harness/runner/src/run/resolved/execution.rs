@@ -10,7 +10,7 @@ use crate::run::parts::acknowledgements::{Acknowledgements, Writes};
 use crate::run::parts::branch_points::{BranchPoint, BranchPoints};
 use crate::run::parts::by_hand::ByHand;
 use crate::run::parts::early_end::{EndOnFlag, EndWithWorkload};
-use crate::run::parts::extension::{Extension, Rounds};
+use crate::run::parts::extension::{Extension, Rounds, situations};
 use crate::run::parts::observation::{Observation, ProgressLine};
 use crate::run::parts::pace::Pace;
 use crate::run::parts::places::{Explored, Places};
@@ -82,7 +82,7 @@ impl Resolved {
         let spec = &self.test.spec;
         let rng = Rng::new(self.seed).split("nemesis");
         let config = self.config(faults);
-        let mut rounds = self.rounds(faults, &rng);
+        let mut rounds = self.rounds(faults, cluster, &rng);
         // Only a plan that was drawn may be changed.
         let may_postpone = rounds.is_some();
         let mut places = self.places(cluster);
@@ -233,18 +233,24 @@ impl Resolved {
     }
 
     /// Returns what draws the faults of an extended main phase; `None` if the plan cannot be extended.
-    fn rounds(&self, faults: &PlannedFaults, rng: &Rng) -> Option<Rounds> {
+    fn rounds(&self, faults: &PlannedFaults, cluster: &dyn Cluster, rng: &Rng) -> Option<Rounds> {
         let spec = &self.test.spec;
         let target = spec.on.properties();
         let reports_leader = faults::has_elected_leaders(&self.system);
         let has_servers = !target.is_simulated || target.disks == Disks::Traced;
-        let mut rounds =
-            Rounds::new(faults.extensible.clone()?, reports_leader, has_servers, rng.split("extension"));
+        let schedule = faults.extensible.as_ref()?;
+        let mut rounds = Rounds::new(schedule.clone(), reports_leader, has_servers, rng.split("extension"));
 
         // Faults without effect cause no further round if the run has strikes, or if they are optional and
         // aimed at the requests of a test suite. There, each round would cost one more execution of the
         // suite.
         rounds.needs_faults = spec.strikes.is_empty() && !(faults.optional && faults.follows_requests);
+
+        if rounds.needs_faults && self.owes_nonblocking() {
+            rounds.situations = situations::failed_coordinators(schedule, &cluster.abilities().messages);
+        } else if rounds.needs_faults && self.workload.name == "election" && self.is_defined() {
+            rounds.situations = situations::restart_in_isolation(schedule, reports_leader);
+        }
         Some(rounds)
     }
 

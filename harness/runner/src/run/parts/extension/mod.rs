@@ -2,10 +2,12 @@
 //!
 //! Faults get in each other's way: a node that is down cannot be paused, and during a partition there may be
 //! no leader to kill, and no operation may succeed. The system is not to blame for that. So all faults are
-//! repaired, and those that never took effect are planned again, alone and for longer each time.
+//! repaired, and those that never took effect are planned again, alone and for longer each time. Last come
+//! the [`situations`] that the guarantee of the test needs.
 
 mod jobs;
 mod rounds;
+pub mod situations;
 
 pub use rounds::Rounds;
 
@@ -153,7 +155,9 @@ impl Part for Extension<'_> {
                     self.stage = Stage::DecideOnRound;
                     // The result of the last fault may have arrived meanwhile.
                     if self.needs_round(state) {
-                        let (plan, duration) = self.rounds.faults(state.plan_time(executor), &self.tested());
+                        let is_starved = self.is_starved(state);
+                        let (plan, duration) =
+                            self.rounds.faults(state.plan_time(executor), &self.tested(), is_starved);
                         executor.append(plan);
                         let end = state.now() + duration;
                         self.stage = Stage::AwaitMembers { limit: end + state.config.heal };

@@ -40,6 +40,8 @@ pub struct Rounds {
     pub has_servers: bool,
     /// Whether each kind of fault must take effect. A search does not require that, and saves the time.
     pub needs_faults: bool,
+    /// The plans of the last rounds that are still to come, with times from the beginning of each.
+    pub situations: Vec<Plan>,
     /// The steps that were added to the plan.
     pub steps: Vec<Step>,
 }
@@ -54,6 +56,7 @@ impl Rounds {
             rounds: 0,
             has_servers,
             needs_faults: true,
+            situations: Vec::new(),
             steps: Vec::new(),
         }
     }
@@ -70,6 +73,10 @@ impl Rounds {
     /// Returns whether another round should follow. `is_starved` is whether too few operations have succeeded
     /// under the faults.
     pub fn is_needed(&self, tested: &Tested, is_starved: bool) -> bool {
+        self.is_incomplete(tested, is_starved) || !self.situations.is_empty()
+    }
+
+    fn is_incomplete(&self, tested: &Tested, is_starved: bool) -> bool {
         let lacks_fault = self.schedule.faults.iter().any(|fault| tested.lacks(fault));
         self.rounds < INTERVALS.len() && (self.needs_faults && lacks_fault || is_starved)
     }
@@ -92,7 +99,14 @@ impl Rounds {
 
     /// Returns the faults of a round from the time `at` on, and its duration. There are none if only
     /// successes are lacking.
-    pub fn faults(&mut self, at: Time, tested: &Tested) -> (Plan, Duration) {
+    pub fn faults(&mut self, at: Time, tested: &Tested, is_starved: bool) -> (Plan, Duration) {
+        if !self.is_incomplete(tested, is_starved)
+            && let Some(situation) = self.situations.pop()
+        {
+            let length = situation.0.last().map_or(Duration::ZERO, |step| step.at.since(Time::ZERO));
+            return (self.add(delayed(situation, at)), length + INTERVALS[0]);
+        }
+
         let interval = INTERVALS[self.rounds];
         self.rounds += 1;
 
@@ -133,10 +147,7 @@ impl Rounds {
     }
 
     fn draw(&self, schedule: &Schedule, at: Time, duration: Duration, stream: &str) -> Plan {
-        let mut plan = schedule.draw_repeated(duration, self.rng.split(stream), usize::MAX);
-        for step in plan.0.iter_mut() {
-            step.at = Time(at.0 + step.at.0);
-        }
+        let plan = delayed(schedule.draw_repeated(duration, self.rng.split(stream), usize::MAX), at);
         if self.reports_leader { plan } else { plan.without_leaders() }
     }
 
@@ -144,6 +155,13 @@ impl Rounds {
         self.steps.extend(plan.0.iter().cloned());
         plan
     }
+}
+
+fn delayed(mut plan: Plan, by: Time) -> Plan {
+    for step in &mut plan.0 {
+        step.at = Time(by.0 + step.at.0);
+    }
+    plan
 }
 
 /// Removes the repairs of the members and all their changes but the first, because each would cut it short.
@@ -163,7 +181,7 @@ mod tests {
         let steps = |has_servers| {
             let schedule = Schedule::new(vec![Request::any(FaultKind::Members)], Duration::from_secs(5));
             let mut rounds = Rounds::new(schedule, true, has_servers, Rng::new(1));
-            rounds.faults(Time::ZERO, &tested).0.0
+            rounds.faults(Time::ZERO, &tested, false).0.0
         };
         assert!(matches!(&steps(true)[..], [change] if !change.action.is_repair()));
         assert!(steps(false).iter().any(|step| step.action.is_repair()));
