@@ -53,7 +53,7 @@ fn find(args: &RunsArgs) -> Result<Vec<ListedRun>, HarnessError> {
     Ok(runs)
 }
 
-/// Returns the results of comparisons and regression tests that `args` selects.
+/// Returns the results of comparisons, regression tests and `steps` that `args` selects.
 fn find_folders(args: &RunsArgs) -> Result<Vec<ResultFolder>, HarnessError> {
     // They have no single verdict or system.
     if args.verdict.is_some() || args.system.is_some() {
@@ -118,7 +118,7 @@ fn folder_table(folders: &[ResultFolder]) -> String {
     for folder in folders {
         let _ = writeln!(page, "  {}", folder.path.display());
     }
-    if page.is_empty() { page } else { format!("\nResults of comparisons and regression tests:\n{page}") }
+    if page.is_empty() { page } else { format!("\nResults of comparisons, regression tests and steps:\n{page}") }
 }
 
 /// Returns the number of runs by verdict as text, such as `17 invalid, 2 unknown`.

@@ -13,21 +13,28 @@ use super::terminal::{self, signals};
 use cluster::{HarnessError, Roles};
 use explore::parallel::{self, Workers};
 use explore::steps::{self, Failure, Finding, LeftOut, Row, Runner, Step, Steps, WAYS};
+use runner::check::promises::{Promises, Standing};
 use runner::report::count::counted;
 use runner::spec::faults::registry;
 use runner::spec::secrets::{self, Secrets};
 use runner::spec::{Faults, TestSpec, setup};
+use runner::store::result_folder::STEPS;
 use serde_json::json;
+use std::path::{Path, PathBuf};
 
 /// Prints a row for each request and way of failing. Returns `Exit::Invalid` if one breaks a rule.
 pub fn steps(args: TestArgs, tries_pairs: bool) -> Result<Exit, exit::Failure> {
     terminal::start_logging();
-    let Setting { ways, roles, runner } = setting(args, tries_pairs).map_err(exit::Failure::usage)?;
+    let Setting { ways, roles, runner, store } = setting(args, tries_pairs).map_err(exit::Failure::usage)?;
     let stop = signals::stop_flag().map_err(signals::failure_of_run)?;
 
     let steps = Steps { runner, roles, stop: &stop };
-    let (rows, left_out) = explore(&steps, &ways, tries_pairs).map_err(signals::failure_of_run)?;
-    Ok(conclude(&rows, &left_out, steps.runner.is_exact()))
+    let (rows, left_out) = explore(&steps, &ways, tries_pairs).map_err(|error| conclude_with_error(error, &store))?;
+    for requests in &left_out {
+        terminal::data(|| json!(requests));
+    }
+    let promises = steps::promises(&rows, &left_out, steps.runner.is_exact());
+    Ok(conclude(&rows, &promises, &store))
 }
 
 /// What the options of `steps` request.
@@ -36,6 +43,7 @@ struct Setting {
     ways: Vec<String>,
     roles: Roles,
     runner: Runner,
+    store: PathBuf,
 }
 
 fn refused(why: String) -> HarnessError {
@@ -71,9 +79,10 @@ fn setting(args: TestArgs, tries_pairs: bool) -> Result<Setting, HarnessError> {
 
     let ways = list.split(',').map(|way| way.trim().to_owned()).collect();
     let options = options_of_runs(std::env::args().skip(2), is_exact);
+    let store = spec.store.clone();
     secrets::remember(&Secrets::of(&TestSpec { command: command.clone(), ..spec }, &system));
     let runner = Runner { options, command, seed };
-    Ok(Setting { ways, roles: system.application().roles.clone(), runner })
+    Ok(Setting { ways, roles: system.application().roles.clone(), runner, store })
 }
 
 /// Returns the options for each run: the arguments before `--`, without the options that `steps` handles
@@ -193,34 +202,40 @@ fn try_all(steps: &Steps<'_>, trials: &[Trial<'_>]) -> Result<Vec<Row>, HarnessE
 }
 
 fn print_row(row: &Row, request_width: usize, way_width: usize) {
-    let result = match &row.result {
-        Finding::Holds => "holds".to_owned(),
-        Finding::Breaks(rules) => format!("BREAKS: {}", rules.join("; ")),
-        Finding::Unknown(why) => format!("unknown: {why}"),
-        Finding::Skipped(why) => format!("skipped: {why}"),
-    };
+    let result = row.result.text();
     terminal::print(&format!("{:request_width$}  {:way_width$}  {result}\n", row.request, row.way));
     terminal::data(|| json!(row));
 }
 
-/// Prints what was left out, how to repeat each failure, and the verdict.
-fn conclude(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Exit {
-    for (index, requests @ LeftOut { name, count, why, .. }) in left_out.iter().enumerate() {
-        let gap = if index == 0 { "\n" } else { "" };
-        let count = counted(*count, "request", "requests");
-        terminal::print(&format!("{gap}left out:  {name} ({count}): {why}\n"));
-        terminal::data(|| json!(requests));
-    }
-
+/// Prints how to repeat each failure, and then prints and writes the list of promises.
+fn conclude(rows: &[Row], promises: &Promises, store: &Path) -> Exit {
     let broken = rows.iter().filter(|row| matches!(row.result, Finding::Breaks(_)));
     for Row { request, way, reproduce, run, .. } in broken {
         let stored = run.as_ref().map(|run| format!("  stored in:  {}\n", run.display())).unwrap_or_default();
         terminal::print(&format!("\n{request}, {way}\n  reproduce:  {reproduce}\n{stored}"));
     }
 
-    let promises = steps::promises(rows, left_out, is_simulated);
     terminal::print("\n");
-    terminal::print(&runner::report::promises::text(&promises));
+    terminal::print(&runner::report::promises::text(promises));
+    let mut exit = Exit::from(promises.verdict());
+    match steps::publish(promises, rows, store) {
+        Ok(()) => terminal::print(&format!(
+            "junit:      {}\npage:       {}\n",
+            store.join(STEPS.files[0]).display(),
+            store.join(STEPS.files[1]).display()
+        )),
+        // An anomaly decides the exit code even if the results cannot be written.
+        Err(error) => exit = exit.max(terminal::fail(&error, Exit::Harness)),
+    }
     terminal::print(&format!("\n{}\n", promises.verdict().to_string().to_uppercase()));
-    Exit::from(promises.verdict())
+    exit
+}
+
+/// Writes that the promise is not tested, so that the store does not show the results of an earlier command.
+fn conclude_with_error(error: HarnessError, store: &Path) -> exit::Failure {
+    let mut promises = Promises::default();
+    promises.add(steps::PROMISE, Standing::NotTested(error.to_string()));
+    // A failure to write is ignored, because `error` came first.
+    let _ignored = steps::publish(&promises, &[], store);
+    signals::failure_of_run(error)
 }

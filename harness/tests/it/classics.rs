@@ -81,6 +81,21 @@ fn nothing_passes_without_answers_or_without_a_scenario_that_applies() {
 }
 
 #[test]
+#[ignore = "soak: runs the scenarios three times"]
+fn soak_a_service_that_stays_stuck_does_not_pass() {
+    let project = Project::with(&[
+        ("store.py", include_str!("saboteurs/stalls/store.py")),
+        ("server.py", include_str!("saboteurs/stalls/server.py")),
+        ("service.toml", include_str!("saboteurs/stalls/service.toml")),
+        ("totals.py", include_str!("saboteurs/totals.py")),
+    ]);
+    for (design, code) in [("writes hang", 1), ("writes fail", 1), ("plain", 0)] {
+        project.write("design", design);
+        project.expect(code, "test service.toml --on sim --seed 1 --scenario classic");
+    }
+}
+
+#[test]
 fn a_sweep_begins_with_the_scenarios_and_its_seeds_keep_their_tests() {
     let project = Project::empty();
     let ended = project.expect(0, "sweep raft --seeds 2 --nodes 3 --jobs 1 --store whole");

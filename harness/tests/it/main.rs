@@ -83,6 +83,7 @@ mod simulated_servers;
 mod sound_programs;
 mod ssh_hosts;
 mod stale_read;
+mod steps;
 mod store;
 mod stored_seeds;
 mod strangers;

@@ -22,9 +22,11 @@
 //! The first number is a step's `place_in_run`. Its `number_in_facts` is whichever of the two applies.
 
 mod requests;
+mod results;
 mod runs;
 
 pub use requests::{LeftOut, Step};
+pub use results::publish;
 pub use runs::Runner;
 
 use cluster::{HarnessError, Roles};
@@ -40,6 +42,9 @@ use std::sync::atomic::AtomicBool;
 
 /// The default ways in which a request fails.
 pub const WAYS: &str = "request:lose,request:lose-reply,request:status";
+
+/// The statement of the only promise.
+pub const PROMISE: &str = "any one request may fail";
 
 /// The runs of one command.
 pub struct Steps<'s> {
@@ -185,13 +190,23 @@ impl Steps<'_> {
 }
 
 impl Finding {
+    /// Returns the finding as a row shows it.
+    pub fn text(&self) -> String {
+        match self {
+            Finding::Holds => "holds".to_owned(),
+            Finding::Breaks(rules) => format!("BREAKS: {}", rules.join("; ")),
+            Finding::Unknown(why) => format!("unknown: {why}"),
+            Finding::Skipped(why) => format!("skipped: {why}"),
+        }
+    }
+
     /// Returns whether the request has failed without harm, or cannot fail in this way.
     pub fn is_harmless(&self) -> bool {
         matches!(self, Finding::Holds | Finding::Skipped(_))
     }
 }
 
-/// Returns the promise of the rows: that any one request may fail.
+/// Returns the [`PROMISE`] with the standing that the rows give it, and the requests that are left out.
 pub fn promises(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Promises {
     let broken = rows.iter().filter(|row| matches!(row.result, Finding::Breaks(_))).count();
     let held = rows.iter().filter(|row| row.result == Finding::Holds).count();
@@ -219,7 +234,10 @@ pub fn promises(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Promi
         ))
     };
     let mut promises = Promises::default();
-    promises.add("any one request may fail", standing);
+    promises.add(PROMISE, standing);
+    for LeftOut { name, count, why, .. } in left_out {
+        promises.leave_out(format!("{name} ({})", counted(*count, "request", "requests")), why);
+    }
     promises
 }
 

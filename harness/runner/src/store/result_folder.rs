@@ -1,4 +1,4 @@
-//! The folders in which comparisons and regression tests keep their results.
+//! The folders in which comparisons, regression tests and `steps` keep their results.
 //!
 //! Each such command has a folder of its own, such as `store/compare-20260314T092653.589`. The store itself
 //! has copies of the latest results, such as `store/compare.html`. They are no links, because a browser would
@@ -17,6 +17,8 @@ pub const COMPARISON: Kind =
     Kind { name: "compare", files: &["compare.json", "compare.html", "compare.csv", "compare.xml"] };
 /// The results of regression tests.
 pub const REGRESSIONS: Kind = Kind { name: "regressions", files: &["regressions.xml", "regressions.html"] };
+/// The results of `tribunal steps`.
+pub const STEPS: Kind = Kind { name: "steps", files: &["steps.xml", "steps.html"] };
 
 /// The file in each run that a comparison has kept, with the name of the comparison's folder.
 const MARK: &str = "kept-for-comparison";
@@ -63,7 +65,7 @@ impl ResultFolder {
     /// Returns the folder at `path`; `None` if that is something else.
     pub fn at(path: &Path) -> Option<ResultFolder> {
         let (name, start) = path.file_name()?.to_str()?.split_once('-')?;
-        let kind = [COMPARISON, REGRESSIONS].into_iter().find(|kind| kind.name == name)?;
+        let kind = [COMPARISON, REGRESSIONS, STEPS].into_iter().find(|kind| kind.name == name)?;
         let is_folder = is_start(start) && path.symlink_metadata().is_ok_and(|found| found.is_dir());
         if is_folder { Some(ResultFolder { path: path.components().collect(), kind }) } else { None }
     }
