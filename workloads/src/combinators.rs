@@ -157,6 +157,11 @@ pub fn until_ok(calls: impl IntoIterator<Item = Call>) -> UntilOk {
     generator
 }
 
+/// Returns the process whose worker comes first in a round of all `workers` that begins at `first`.
+fn next_in_turn(processes: impl Iterator<Item = ProcessId>, first: u32, workers: u32) -> Option<ProcessId> {
+    processes.min_by_key(|process| (process.0 % workers + workers - first) % workers)
+}
+
 impl UntilOk {
     /// Adds a call after those that are waiting.
     pub(crate) fn add(&mut self, call: Call) {
@@ -172,20 +177,20 @@ impl UntilOk {
     fn next_route(&self, call: &Attempts, context: &Context<'_>) -> Option<Route> {
         let workers = context.workers;
         let first = call.workers.last().unwrap_or(&self.last_worker).wrapping_add(1) % workers.max(1);
-        let turn = |process: &ProcessId| (process.0 % workers + workers - first) % workers;
         let free = context.free.iter().copied();
         if call.number < QUICK_ATTEMPTS || context.homes.is_empty() {
             let untried = free.filter(|process| !call.workers.contains(&(process.0 % workers)));
-            return Some(Route { process: untried.min_by_key(turn)?, node: None });
+            return Some(Route { process: next_in_turn(untried, first, workers)?, node: None });
         }
 
-        let is_untried = |node: &NodeId| !call.tried.contains(node);
-        if context.homes.iter().any(is_untried) {
-            let untried = free.filter(|process| context.home_of(*process).as_ref().is_some_and(is_untried));
-            let process = untried.min_by_key(turn)?;
+        if context.homes.iter().any(|home| !call.tried.contains(home)) {
+            let untried = free
+                .filter(|process| context.home_of(*process).is_some_and(|home| !call.tried.contains(&home)));
+            let process = next_in_turn(untried, first, workers)?;
             return Some(Route { process, node: context.home_of(process) });
         }
-        Some(Route { process: free.min_by_key(turn)?, node: context.nodes.iter().copied().find(is_untried) })
+        let node = context.nodes.iter().copied().find(|node| !call.tried.contains(node));
+        Some(Route { process: next_in_turn(free, first, workers)?, node })
     }
 
     /// Removes the first waiting call that is due and has a route, and returns both.

@@ -139,8 +139,8 @@ impl Run<'_> {
     }
 
     fn invoke(&mut self, process: ProcessId, call: Call, node: Option<NodeId>) -> Result<(), Malformed> {
-        let is_free = |free: &ProcessId| *free == process || free.0 + self.workers == process.0;
-        let Some(place) = self.free.iter().position(is_free) else {
+        let place = self.free.iter().position(|free| *free == process || free.0 + self.workers == process.0);
+        let Some(place) = place else {
             return Err(
                 self.invalid_step(format!("a generator makes a call for {process}, which is not free"))
             );

@@ -36,6 +36,12 @@ struct Response {
     interrupted_at: Option<usize>,
 }
 
+impl Response {
+    fn events(&self) -> [usize; 2] {
+        [self.invoked, self.completed]
+    }
+}
+
 impl Checker for Election {
     fn name(&self) -> &'static str {
         "election"
@@ -123,19 +129,19 @@ fn may_delay_writes(kind: FaultKind) -> bool {
 
 /// Marks the responses without a leader that a node gave just before one of its `faults` stopped it.
 fn mark_interrupted(responses: &mut [Response], faults: &[&FaultSpan<'_>], history: &History) {
-    let time_of = |event: usize| history.entries()[event].time;
+    let entries = history.entries();
     for stop in faults.iter().filter(|span| may_stop(span.fault.kind())) {
-        let stopped = time_of(stop.requested_at);
+        let stopped = entries[stop.requested_at].time;
         let delays = faults.iter().filter(|span| {
             may_delay_writes(span.fault.kind()) && span.effects_end(history) + TIME_TO_STORE >= stopped
         });
-        let last_chance = delays.map(|span| time_of(span.requested_at)).fold(stopped, Time::min);
+        let last_chance = delays.map(|span| entries[span.requested_at].time).fold(stopped, Time::min);
 
         // The node may still answer between the request of the fault and its result.
         let reported = stop.result.map_or(usize::MAX, |(event, _)| event);
         let earlier = responses.partition_point(|response| response.invoked < reported);
         for response in &mut responses[..earlier] {
-            if !response.has_leader && time_of(response.completed) + TIME_TO_STORE >= last_chance {
+            if !response.has_leader && entries[response.completed].time + TIME_TO_STORE >= last_chance {
                 response.interrupted_at.get_or_insert(stop.requested_at);
             }
         }
@@ -154,10 +160,9 @@ struct Regressions {
 impl Regressions {
     /// Adds the regressions among these responses, which are sorted by invocation.
     fn search(&mut self, node: NodeId, responses: &[Response]) {
-        let events = |one: &Response| [one.invoked, one.completed];
         // Of several responses with the highest term, the last one is cited.
-        let highest = with_greatest_before(responses, events, |one| (one.term, one.completed));
-        let highest_stored = with_greatest_before(responses, events, |one| {
+        let highest = with_greatest_before(responses, Response::events, |one| (one.term, one.completed));
+        let highest_stored = with_greatest_before(responses, Response::events, |one| {
             (one.interrupted_at.is_none(), one.term, one.completed)
         });
         for (later, earlier) in highest_stored.chain(highest) {

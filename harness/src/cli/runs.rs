@@ -118,7 +118,11 @@ fn folder_table(folders: &[ResultFolder]) -> String {
     for folder in folders {
         let _ = writeln!(page, "  {}", folder.path.display());
     }
-    if page.is_empty() { page } else { format!("\nResults of comparisons, regression tests and steps:\n{page}") }
+    if page.is_empty() {
+        page
+    } else {
+        format!("\nResults of comparisons, regression tests and steps:\n{page}")
+    }
 }
 
 /// Returns the number of runs by verdict as text, such as `17 invalid, 2 unknown`.

@@ -29,7 +29,8 @@ pub fn steps(args: TestArgs, tries_pairs: bool) -> Result<Exit, exit::Failure> {
     let stop = signals::stop_flag().map_err(signals::failure_of_run)?;
 
     let steps = Steps { runner, roles, stop: &stop };
-    let (rows, left_out) = explore(&steps, &ways, tries_pairs).map_err(|error| conclude_with_error(error, &store))?;
+    let (rows, left_out) =
+        explore(&steps, &ways, tries_pairs).map_err(|error| conclude_with_error(error, &store))?;
     for requests in &left_out {
         terminal::data(|| json!(requests));
     }

@@ -341,19 +341,23 @@ mod tests {
         Baseline { comparison: before.clone(), has_chosen_rows: false }.regressions(now)
     }
 
+    /// Returns a comparison that also has the row of a scenario with this text.
+    fn with_steps(text: &str) -> Comparison {
+        let mut comparison = comparison(&[100.0], &[500.0]);
+        let steps = Some(scenario::Steps::Scenario(text.to_owned()));
+        let own = Row { name: "own.scenario".to_owned(), steps, ..comparison.scenarios[0].clone() };
+        comparison.scenarios.push(own);
+        comparison
+    }
+
+    /// Returns the verdict of a comparison whose baseline has a scenario with a kill.
+    fn verdict(now: Comparison, has_chosen_rows: bool) -> Verdict {
+        let baseline = Baseline { comparison: with_steps("load\nkill:n1"), has_chosen_rows };
+        now.promises(Some(&baseline)).verdict()
+    }
+
     #[test]
     fn each_row_of_a_baseline_is_a_promise_unless_the_user_chooses_others() {
-        let with_steps = |text: &str| {
-            let mut comparison = comparison(&[100.0], &[500.0]);
-            let steps = Some(scenario::Steps::Scenario(text.to_owned()));
-            let own = Row { name: "own.scenario".to_owned(), steps, ..comparison.scenarios[0].clone() };
-            comparison.scenarios.push(own);
-            comparison
-        };
-        let verdict = |now: Comparison, has_chosen_rows| {
-            now.promises(Some(&Baseline { comparison: with_steps("load\nkill:n1"), has_chosen_rows }))
-                .verdict()
-        };
         assert_eq!(verdict(with_steps("# A title\nload\nkill:n1"), false), Verdict::Valid);
         assert_eq!(verdict(with_steps("load\npause:n1"), true), Verdict::Unknown);
         assert_eq!(verdict(comparison(&[100.0], &[500.0]), false), Verdict::Unknown);

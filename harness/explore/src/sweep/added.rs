@@ -8,6 +8,11 @@ use super::{Limits, NumberedTest, Shared, Sweep};
 use cluster::HarnessError;
 use std::collections::{BTreeSet, VecDeque};
 
+/// Returns whether a test is none of those whose arguments are recorded in `done`.
+fn is_new(test: &NumberedTest, done: &BTreeSet<&Vec<String>>) -> bool {
+    !done.contains(&as_recorded(&test.words))
+}
+
 impl Sweep {
     /// Returns the runs that could test open promises, and have no result yet.
     ///
@@ -30,14 +35,14 @@ impl Sweep {
         // The errors are those of an earlier attempt at the sweep, so their tests run again.
         lines.retain(|line| !line.is_error());
         let done: BTreeSet<&Vec<String>> = lines.iter().map(|line| &line.test).collect();
-        let is_new = |test: &NumberedTest| !done.contains(&as_recorded(&test.words));
         let evidence = Evidence::new(plan, &lines, &self.known);
 
         let mut runs = VecDeque::new();
         for index in evidence.open_scenarios() {
-            runs.extend(state.scenarios.attempts(index).find(is_new));
+            runs.extend(state.scenarios.attempts(index).find(|test| is_new(test, &done)));
         }
-        runs.extend(self.plain_tests(plan, evidence.open_guarantees())?.into_iter().filter(is_new));
+        let plain_tests = self.plain_tests(plan, evidence.open_guarantees())?;
+        runs.extend(plain_tests.into_iter().filter(|test| is_new(test, &done)));
         Ok(runs)
     }
 

@@ -401,9 +401,13 @@ mod tests {
         line.split(' ').map(str::to_owned).collect()
     }
 
+    fn guarantee(test: &str, workload: &str) -> serde_json::Value {
+        let faults = ["kill", "partition"];
+        json!({"test": words(test), "combinations": [0], "workload": workload, "faults": faults})
+    }
+
     /// Returns the plan of a definition that promises two workloads under kills and partitions.
     fn plan() -> SweepPlan {
-        let guarantee = |test: &str, workload: &str| json!({"test": words(test), "combinations": [0], "workload": workload, "faults": ["kill", "partition"]});
         let plan = json!({
             "suite": {"seeds": "4", "test": [{"systems": ["kv.toml"], "options": ["--swarm"]}]},
             "shard": [0, 1],

@@ -302,25 +302,26 @@ mod tests {
         assert!(!has_limit("figure-8", "etcd", Target::Local));
     }
 
+    /// Returns whether a scenario has power cuts, and whether it has kills, if these faults are promised.
+    fn faults_of(source: &Source, promised: &str) -> [bool; 2] {
+        let process = "process = [{ name = 'a', start = ['a'] }]";
+        let text = format!("name = 'a'\nnodes = 3\n{process}\nguarantees.faults = [{promised}]");
+        let system = SystemSpec::Defined(systems::Definition::parse(&text, None).unwrap().into());
+        let text = source.clone().fitted_to(&TestSpec::new("a"), &system).text;
+        ["crash", "kill"]
+            .map(|kind| text.contains(&format!("\n{kind}:")) && text.contains(&format!("repair:{kind}")))
+    }
+
     #[test]
     fn kills_take_the_place_of_power_cuts_that_are_not_promised() {
-        let faults_of = |source: Source, promised: &str| {
-            let text = format!(
-                "name = 'a'\nnodes = 3\nprocess = [{{ name = 'a', start = ['a'] }}]\nguarantees.faults = [{promised}]"
-            );
-            let system = SystemSpec::Defined(systems::Definition::parse(&text, None).unwrap().into());
-            let text = source.fitted_to(&TestSpec::new("a"), &system).text;
-            ["crash", "kill"]
-                .map(|kind| text.contains(&format!("\n{kind}:")) && text.contains(&format!("repair:{kind}")))
-        };
         for name in ["all-nodes-crash", "all-nodes-crash:varied"] {
-            let classic = || variations::find(name).unwrap();
-            assert_eq!(faults_of(classic(), "'kill'"), [false, true]);
-            assert_eq!(faults_of(classic(), "'kill', 'crash:minority'"), [false, true]);
-            assert_eq!(faults_of(classic(), "'kill', 'crash'"), [true, false]);
-            assert_eq!(faults_of(classic(), "'kill:minority'"), [true, false]);
+            let classic = variations::find(name).unwrap();
+            assert_eq!(faults_of(&classic, "'kill'"), [false, true]);
+            assert_eq!(faults_of(&classic, "'kill', 'crash:minority'"), [false, true]);
+            assert_eq!(faults_of(&classic, "'kill', 'crash'"), [true, false]);
+            assert_eq!(faults_of(&classic, "'kill:minority'"), [true, false]);
             assert_eq!(
-                faults_of(Source { file: "copy.scenario".into(), ..classic() }, "'kill'"),
+                faults_of(&Source { file: "copy.scenario".into(), ..classic }, "'kill'"),
                 [true, false]
             );
         }
