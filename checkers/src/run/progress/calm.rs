@@ -2,6 +2,7 @@
 
 use history::{Fault, FaultKind, Injection, NodeId, Time};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// The faults of a run so far. It is *calm* while no fault is in force, and none is being injected or
 /// repaired.
@@ -11,6 +12,8 @@ pub(super) struct Calm {
     pub period: u32,
     /// When the last calm period began.
     pub since: Time,
+    /// Since when there have been no other faults than holds, which cure nothing and end by themselves.
+    pub only_holds_since: Time,
     /// When nodes were last started again.
     pub restarted: Option<Time>,
     /// The kinds of all faults so far.
@@ -18,6 +21,8 @@ pub(super) struct Calm {
     in_force: Vec<InForce>,
     /// The faults and repairs that have no result yet.
     pending: Vec<Fault>,
+    /// The length of all calm periods that are over.
+    past: Duration,
 }
 
 #[derive(Debug)]
@@ -43,10 +48,22 @@ impl Calm {
         self.in_force.is_empty() && self.pending.is_empty()
     }
 
+    /// Returns whether it is calm except for holds.
+    pub fn has_only_holds(&self) -> bool {
+        let mut faults = self.in_force.iter().map(|other| &other.fault).chain(&self.pending);
+        faults.all(|fault| fault.kind() == FaultKind::Hold)
+    }
+
+    /// Reads the *calm clock*, which stands still while it is not calm.
+    pub fn clock(&self, now: Time) -> Duration {
+        if self.is_calm() { self.past + now.since(self.since) } else { self.past }
+    }
+
     /// Notes that a fault or a repair was requested.
     pub fn request(&mut self, fault: &Fault, now: Time) {
         let kind = fault.kind();
         if !fault.is_repair() {
+            self.past = self.clock(now);
             self.period += 1;
             self.kinds.insert(kind);
             self.in_force.push(InForce { fault: fault.clone(), nodes: fault.victims() });
@@ -84,6 +101,9 @@ impl Calm {
             self.in_force.remove(index);
         }
         self.since = now;
+        if fault.kind() != FaultKind::Hold {
+            self.only_holds_since = now;
+        }
     }
 
     /// Notes that all faults are repaired, whatever their results were.

@@ -1,9 +1,17 @@
 //! The successes and failures of one class of calls: of all of them, through each node, and on each key.
 
+use super::Scope;
 use super::calls::{self, Answer, Class};
 use history::{Call, Key, NodeId, Outcome, Time};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The number of failures in a row that are no accident. A key needs more if they were answered, because
+/// contention aborts transactions.
+const FAILURES: u32 = 3;
+const REFUSALS_OF_KEY: u32 = 8;
 
 /// A call that has completed.
 #[derive(Debug)]
@@ -24,6 +32,15 @@ pub struct Attempt {
     pub failure: Option<Outcome>,
     /// The calm period in which it began and ended; `None` if it has met a fault.
     pub(super) period: Option<u32>,
+    /// Its beginning and its end on the calm clock.
+    pub(super) calm_clock: Range<Duration>,
+}
+
+impl Attempt {
+    /// Returns whether the node has reported that it cannot work, in a way that cannot be a rejection.
+    pub fn is_unavailable(&self) -> bool {
+        self.answer == Answer::Unavailable && !self.failure.as_ref().is_some_and(calls::is_server_error)
+    }
 }
 
 /// The attempts of one subject.
@@ -44,6 +61,46 @@ pub(super) struct Failures {
     pub last: Arc<Attempt>,
     /// Those of the last calm period that had any.
     pub calm: Option<CalmFailures>,
+    /// Those that lie at least partly in any calm period. Frequent faults leave little evidence in each one.
+    pub across_faults: Tally,
+}
+
+/// The numbers of some failures, and their extent.
+#[derive(Debug, Default)]
+pub(super) struct Tally {
+    pub count: u32,
+    silent: u32,
+    unavailable: u32,
+    /// From the beginning of the first to the end of the last, on the calm clock.
+    pub calm_clock: Range<Duration>,
+}
+
+impl Tally {
+    fn add(&mut self, attempt: &Attempt) {
+        if self.count == 0 {
+            self.calm_clock.start = attempt.calm_clock.start;
+        }
+        self.calm_clock.end = attempt.calm_clock.end;
+        self.count += 1;
+        self.silent += u32::from(attempt.answer == Answer::Silent);
+        self.unavailable += u32::from(attempt.is_unavailable());
+    }
+
+    /// Returns whether they are too many to be an accident.
+    pub fn is_repeated(&self, scope: Scope) -> bool {
+        let enough = if matches!(scope, Scope::Key(_)) { REFUSALS_OF_KEY } else { FAILURES };
+        self.silent >= FAILURES || self.count >= enough
+    }
+
+    /// Returns whether contention cannot explain them. They may still be the answers of followers.
+    pub fn is_worth_a_probe(&self, scope: Scope) -> bool {
+        self.is_repeated(scope) || self.silent + self.unavailable >= FAILURES
+    }
+
+    /// Returns for how much calm time they have gone on.
+    pub fn calm_time(&self) -> Duration {
+        self.calm_clock.end.saturating_sub(self.calm_clock.start)
+    }
 }
 
 /// The failures within one calm period.
@@ -52,8 +109,7 @@ pub(super) struct CalmFailures {
     pub period: u32,
     /// When the first of them began.
     pub since: Time,
-    pub count: u32,
-    pub silent: u32,
+    pub tally: Tally,
     /// When the last of them began at each node.
     pub last_at: BTreeMap<NodeId, Time>,
 }
@@ -78,19 +134,21 @@ impl Lane {
             first: Arc::clone(attempt),
             last: Arc::clone(attempt),
             calm: None,
+            across_faults: Tally::default(),
         });
         failures.last = Arc::clone(attempt);
+        if attempt.period.is_some() || !attempt.calm_clock.is_empty() {
+            failures.across_faults.add(attempt);
+        }
         let Some(period) = attempt.period else { return };
         failures.calm.take_if(|calm| calm.period != period);
         let calm = failures.calm.get_or_insert_with(|| CalmFailures {
             period,
             since: attempt.began,
-            count: 0,
-            silent: 0,
+            tally: Tally::default(),
             last_at: BTreeMap::new(),
         });
-        calm.count += 1;
-        calm.silent += u32::from(attempt.answer == Answer::Silent);
+        calm.tally.add(attempt);
         calm.last_at.insert(attempt.node, attempt.began);
     }
 

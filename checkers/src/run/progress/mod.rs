@@ -3,8 +3,9 @@
 //!
 //! A [`Subject`] is a [`Class`] of calls, such as the writes: all of them, those through one node, or those
 //! on one key. Only failures in a *calm* time count against it, in which no fault is in force. After a few
-//! seconds of them it is a *suspect*. It has *stalled* if it still fails on each node after a long time, the
-//! *patience*. The monitor makes no calls. A run asks it for suspects, and tries them again.
+//! seconds of them, which may be spread over many calm periods, it is a *suspect*. It has *stalled* if it
+//! still fails on each node after one long calm period, the *patience*. The monitor makes no calls. A run
+//! asks it for suspects, and tries them again.
 
 mod calls;
 mod calm;
@@ -28,10 +29,6 @@ use std::time::Duration;
 
 /// How long a subject must have failed to be a suspect.
 pub const SUSPICION: Duration = Duration::from_secs(3);
-/// The number of failures in a row that are no accident. A key needs more if they were answered, because
-/// contention aborts transactions.
-const FAILURES: u32 = 3;
-const REFUSALS_OF_KEY: u32 = 8;
 /// The least number of failures of a stall.
 const FAILURES_OF_STALL: u32 = 10;
 /// A subject that has stopped working for this long is remembered if a fault comes before its verdict.
@@ -65,9 +62,9 @@ pub struct Subject {
 /// How little makes a subject a suspect. Each level includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Sensitivity {
-    /// It has failed again and again for the time [`SUSPICION`].
+    /// It has failed again and again for the time [`SUSPICION`], or much longer with faults in between.
     Lasting,
-    /// It has failed that long ago, and may not have been tried since.
+    /// It has failed that long ago, and may not have been tried since, or that long with faults in between.
     Abandoned,
     /// It has not been served since the last fault, or its last call had no answer.
     Unsettled,
@@ -134,6 +131,7 @@ struct OpenCall {
     began: Time,
     index: usize,
     period: Option<u32>,
+    calm_clock: Duration,
 }
 
 impl Subject {
@@ -199,7 +197,9 @@ impl Monitor {
                 if let Some(class) = Class::of(call) {
                     let period = self.is_calm().then_some(self.calm.period);
                     let call = call.clone();
-                    let open = OpenCall { class, call, node: *node, began: now, index: self.events, period };
+                    let calm_clock = self.calm.clock(now);
+                    let index = self.events;
+                    let open = OpenCall { class, call, node: *node, began: now, index, period, calm_clock };
                     self.open.insert(*process, open);
                 }
             }
@@ -226,16 +226,18 @@ impl Monitor {
     }
 
     fn request(&mut self, fault: &Fault, now: Time) {
-        let ends_long_calm = !fault.is_repair() && self.is_calm() && now.since(self.calm.since) >= CUT_SHORT;
-        if ends_long_calm && self.cut_short.is_none() {
+        let may_cure = !fault.is_repair() && fault.kind() != FaultKind::Hold;
+        let since = self.calm.only_holds_since;
+        if may_cure && self.cut_short.is_none() && now.since(since) >= CUT_SHORT && self.calm.has_only_holds() {
             let nodes: BTreeSet<NodeId> =
                 self.classes.values().flat_map(|lanes| lanes.nodes.keys().copied()).collect();
             let nodes: Vec<NodeId> = nodes.into_iter().collect();
-            self.cut_short = self.suspects(now, Sensitivity::Lasting, &nodes).into_iter().find(|suspect| {
-                let has_worked =
-                    suspect.last_success.as_ref().is_some_and(|last| last.period == Some(self.calm.period));
-                has_worked && suspect.last_failure.ended.since(suspect.first_failure.began) >= CUT_SHORT
+            let stuck = self.select(&nodes, |scope, lane| {
+                let has_worked = lane.last_success.as_ref().is_some_and(|last| last.began >= since);
+                let tally = lane.failures.as_ref().map(|failures| &failures.across_faults);
+                has_worked && tally.is_some_and(|tally| tally.is_repeated(scope) && tally.calm_time() >= CUT_SHORT)
             });
+            self.cut_short = stuck.iter().find_map(|subject| self.failing(subject));
         }
         if let Fault::Damage { nodes, .. } = fault {
             self.excused.extend(nodes);
@@ -247,7 +249,7 @@ impl Monitor {
         if *outcome == Outcome::Fail(FailReason::Unserved) {
             return;
         }
-        let OpenCall { class, call, node, began, index, period } = open;
+        let OpenCall { class, call, node, began, index, period, calm_clock } = open;
         let answer = class.answer(outcome);
         let attempt = Arc::new(Attempt {
             call,
@@ -258,6 +260,7 @@ impl Monitor {
             answer,
             failure: (answer != Answer::Served).then(|| outcome.clone()),
             period: period.filter(|period| *period == self.calm.period),
+            calm_clock: calm_clock..self.calm.clock(now),
         });
         if answer == Answer::Served {
             self.last_served = self.last_served.max(Some(began));
@@ -421,28 +424,40 @@ impl Monitor {
     /// Returns the subjects that fail although no fault accounts for that, the widest first. `clients` are
     /// the nodes that serve clients.
     pub fn suspects(&self, now: Time, sensitivity: Sensitivity, clients: &[NodeId]) -> Vec<Suspect> {
-        let period = self.calm.period;
         let subjects = self.select(clients, |scope, lane| {
-            let (Some(failures), Some(calm)) = (&lane.failures, lane.failures_in(period)) else {
-                return false;
-            };
-            let is_key = matches!(scope, Scope::Key(_));
-            let is_repeated =
-                calm.silent >= FAILURES || calm.count >= if is_key { REFUSALS_OF_KEY } else { FAILURES };
-            let needed = if is_repeated && failures.last.ended.since(calm.since) >= SUSPICION {
-                Sensitivity::Lasting
-            } else if is_key && !is_repeated {
-                Sensitivity::Any
-            } else if now.since(calm.since) >= SUSPICION {
-                Sensitivity::Abandoned
-            } else if !lane.has_served_in(period) || failures.last.answer == Answer::Silent {
-                Sensitivity::Unsettled
-            } else {
-                Sensitivity::Any
-            };
-            needed <= sensitivity
+            let levels = [self.suspicion_in_period(now, scope, lane), self.suspicion_across_faults(now, scope, lane)];
+            levels.into_iter().flatten().any(|needed| needed <= sensitivity)
         });
         subjects.iter().filter_map(|subject| self.failing(subject)).collect()
+    }
+
+    /// Returns the least sensitivity at which the failures of the present calm period make a suspect.
+    fn suspicion_in_period(&self, now: Time, scope: Scope, lane: &Lane) -> Option<Sensitivity> {
+        let last = &lane.failures.as_ref()?.last;
+        let calm = lane.failures_in(self.calm.period)?;
+        Some(if calm.tally.is_repeated(scope) && last.ended.since(calm.since) >= SUSPICION {
+            Sensitivity::Lasting
+        } else if matches!(scope, Scope::Key(_)) && !calm.tally.is_worth_a_probe(scope) {
+            Sensitivity::Any
+        } else if now.since(calm.since) >= SUSPICION {
+            Sensitivity::Abandoned
+        } else if !lane.has_served_in(self.calm.period) || last.answer == Answer::Silent {
+            Sensitivity::Unsettled
+        } else {
+            Sensitivity::Any
+        })
+    }
+
+    /// Returns the same for the failures of all calm periods. Another fault than a hold may last until a
+    /// later one has begun, so nothing may wait for a suspect meanwhile.
+    fn suspicion_across_faults(&self, now: Time, scope: Scope, lane: &Lane) -> Option<Sensitivity> {
+        let tally = &lane.failures.as_ref()?.across_faults;
+        if tally.calm_time() < SUSPICION || !tally.is_worth_a_probe(scope) || !self.calm.has_only_holds() {
+            return None;
+        }
+        let goes_on = self.calm.clock(now) < tally.calm_clock.end + SUSPICION;
+        let is_lasting = goes_on && tally.is_repeated(scope) && tally.calm_time() >= CUT_SHORT;
+        Some(if is_lasting { Sensitivity::Lasting } else { Sensitivity::Abandoned })
     }
 
     /// Returns whether a subject has failed in a calm time for all of the `patience`, and after that once
@@ -452,7 +467,7 @@ impl Monitor {
             return false;
         };
         let end = calm.since + patience;
-        calm.count >= FAILURES_OF_STALL
+        calm.tally.count >= FAILURES_OF_STALL
             && subject.nodes(clients).iter().all(|node| calm.last_at.get(node).is_some_and(|at| *at >= end))
     }
 

@@ -74,6 +74,17 @@ impl Run {
         self.fault(kill(node).repair());
     }
 
+    /// Makes a write that hangs for a second, and meets a fault of 200 ms.
+    fn hang_across(&mut self, fault: &Fault) {
+        let process = ProcessId(0);
+        self.event(&Event::Invoke { process, node: NodeId(1), call: write(0) });
+        self.fault(fault.clone());
+        self.now = self.now + Duration::from_millis(200);
+        self.fault(Fault::Repair { kind: fault.kind() });
+        self.now = self.now + Duration::from_millis(800);
+        self.event(&Event::Complete { process, outcome: TIMEOUT });
+    }
+
     fn suspects_at(&self, sensitivity: Sensitivity) -> Vec<String> {
         let suspects = self.monitor.suspects(self.now, sensitivity, &self.nodes);
         suspects.iter().map(|suspect| suspect.subject.to_string()).collect()
@@ -138,6 +149,37 @@ fn a_fault_accounts_for_failures_until_each_of_its_nodes_is_back() {
     assert!(run.monitor.unserved_restart().is_some());
     run.repeat(1, &[(1, write(0), OK)]);
     assert_eq!(run.monitor.unserved_restart(), None);
+}
+
+#[test]
+fn a_stall_that_outlasts_many_short_calm_periods_is_suspected() {
+    let nodes = vec![NodeId(1)];
+    for fault in [Fault::Hold { nodes: nodes.clone(), hit: None }, Fault::Pause { nodes }] {
+        let is_hold = fault.kind() == FaultKind::Hold;
+        let mut run = Run::new(1);
+        run.repeat(1, &[(1, write(0), OK)]);
+        for second in 1..=13 {
+            run.hang_across(&fault);
+            assert_eq!(run.suspects_at(Sensitivity::Abandoned).is_empty(), second < 4);
+            assert_eq!(run.suspects().is_empty(), second < 13);
+        }
+
+        run.fault(fault);
+        assert_eq!(run.suspects().is_empty(), !is_hold, "only a hold is sure to end by itself");
+        assert!(run.monitor.cut_short().is_none());
+        run.restart(1);
+        assert_eq!(run.monitor.cut_short().is_some(), is_hold, "a pause may have caused a slow election");
+    }
+}
+
+#[test]
+fn a_key_that_is_unavailable_a_few_times_is_worth_a_probe_and_one_with_aborts_is_not() {
+    for (outcome, expected) in [(status(503), vec!["writes of k0"]), (ABORTED, vec![])] {
+        let mut run = Run::new(1);
+        run.repeat(1, &[(1, write(0), outcome), (1, write(1), OK)]);
+        run.repeat(5, &[(1, write(1), OK)]);
+        assert_eq!(run.suspects_at(Sensitivity::Abandoned), expected);
+    }
 }
 
 #[test]
