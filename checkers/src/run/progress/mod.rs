@@ -228,14 +228,16 @@ impl Monitor {
     fn request(&mut self, fault: &Fault, now: Time) {
         let may_cure = !fault.is_repair() && fault.kind() != FaultKind::Hold;
         let since = self.calm.only_holds_since;
-        if may_cure && self.cut_short.is_none() && now.since(since) >= CUT_SHORT && self.calm.has_only_holds() {
+        if may_cure && self.cut_short.is_none() && now.since(since) >= CUT_SHORT && self.calm.has_only_holds()
+        {
             let nodes: BTreeSet<NodeId> =
                 self.classes.values().flat_map(|lanes| lanes.nodes.keys().copied()).collect();
             let nodes: Vec<NodeId> = nodes.into_iter().collect();
             let stuck = self.select(&nodes, |scope, lane| {
                 let has_worked = lane.last_success.as_ref().is_some_and(|last| last.began >= since);
                 let tally = lane.failures.as_ref().map(|failures| &failures.across_faults);
-                has_worked && tally.is_some_and(|tally| tally.is_repeated(scope) && tally.calm_time() >= CUT_SHORT)
+                has_worked
+                    && tally.is_some_and(|tally| tally.is_repeated(scope) && tally.calm_time() >= CUT_SHORT)
             });
             self.cut_short = stuck.iter().find_map(|subject| self.failing(subject));
         }
@@ -425,7 +427,8 @@ impl Monitor {
     /// the nodes that serve clients.
     pub fn suspects(&self, now: Time, sensitivity: Sensitivity, clients: &[NodeId]) -> Vec<Suspect> {
         let subjects = self.select(clients, |scope, lane| {
-            let levels = [self.suspicion_in_period(now, scope, lane), self.suspicion_across_faults(now, scope, lane)];
+            let levels =
+                [self.suspicion_in_period(now, scope, lane), self.suspicion_across_faults(now, scope, lane)];
             levels.into_iter().flatten().any(|needed| needed <= sensitivity)
         });
         subjects.iter().filter_map(|subject| self.failing(subject)).collect()

@@ -6,8 +6,9 @@ use super::logs::Log;
 use super::machine::{self, Machine, PROMPT};
 use super::probes::read_of;
 use super::{Finding, FreshValues, Stall, Watch};
-use checkers::progress::{Answer, Class, Scope, Sensitivity, Subject, Suspect};
-use cluster::{Cluster, ClusterEvent};
+use checkers::Verdict;
+use checkers::progress::{Class, Scope, Sensitivity, Subject, Suspect};
+use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::{Call, Event, FailReason, FaultKind, NodeId, Outcome, ProcessId, Time};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,8 +19,6 @@ use std::time::Duration;
 const FIRST_PERIOD: Duration = Duration::from_secs(5);
 /// How often the machine is measured.
 const MEASUREMENTS: u32 = 5;
-/// The faults after which a correct node may exit when it next uses its data.
-const EXPLAINING_EXITS: [FaultKind; 3] = [FaultKind::Disk, FaultKind::Damage, FaultKind::Pressure];
 
 /// The inquiry into one run, whose last phase is over.
 pub struct Inquiry<'r> {
@@ -44,8 +43,16 @@ pub struct Inquiry<'r> {
 /// Why an inquiry does not go on.
 enum Halt {
     Stalled(Box<Stall>),
-    /// The run was interrupted, or the cluster takes no further calls.
-    Aborted,
+    /// It cannot make further calls, for this reason.
+    Aborted(String),
+    /// A node has rightly exited when it next used its data, and nothing starts it again.
+    Excused,
+}
+
+impl From<HarnessError> for Halt {
+    fn from(error: HarnessError) -> Halt {
+        Halt::Aborted(error.to_string())
+    }
 }
 
 impl From<Stall> for Halt {
@@ -70,9 +77,12 @@ impl<'r> Inquiry<'r> {
         }
     }
 
-    /// Returns how the system does not work; `None` if it does.
+    /// Returns how the system does not work, or why that is not known. `None` means that it works, that a
+    /// fault excuses it, or that the checker of exits keeps the run from passing.
     pub fn run(mut self) -> Option<Finding> {
-        if self.watch.has_lost_node(self.cluster) || self.nodes.is_empty() {
+        if self.watch.has_lost_node(self.cluster)
+            && (!self.watch.terms.is_healed || self.watch.exits().verdict != Verdict::Valid)
+        {
             return None;
         }
         let overdue = self.watch.overdue.take();
@@ -81,22 +91,33 @@ impl<'r> Inquiry<'r> {
                 Some(node) => Stall::NotReady(node),
                 None => Stall::Failing(overdue.suspect),
             },
-            _ => match self.try_all() {
-                Err(Halt::Stalled(stall)) => *stall,
-                Ok(()) | Err(Halt::Aborted) => {
-                    let (suspect, doubt) = self.undecided(overdue.map(|overdue| overdue.suspect))?;
-                    return Some(self.finding(Stall::Failing(suspect), Some(doubt.to_owned())));
+            _ => {
+                let overdue = overdue.map(|overdue| overdue.suspect);
+                match self.try_all() {
+                    Err(Halt::Stalled(stall)) => *stall,
+                    Err(Halt::Aborted(why)) => return self.without_stall(overdue, Some(why)),
+                    Ok(()) | Err(Halt::Excused) => return self.without_stall(overdue, None),
                 }
-            },
+            }
         };
         let doubt = self.doubt(&stall);
         Some(self.finding(stall, doubt))
+    }
+
+    /// Returns what is left open although no stall was found. `obstacle` is what has ended the inquiry early.
+    fn without_stall(mut self, overdue: Option<Suspect>, obstacle: Option<String>) -> Option<Finding> {
+        if let Some((suspect, doubt)) = self.undecided(overdue) {
+            return Some(self.finding(Stall::Failing(suspect), Some(doubt.to_owned())));
+        }
+        let why = self.exit.take().or(obstacle)?;
+        Some(self.finding(Stall::Unshown(why), None))
     }
 
     fn finding(mut self, stall: Stall, doubt: Option<String>) -> Finding {
         let nodes = match &stall {
             Stall::NotReady(node) | Stall::Retrying(node, _) | Stall::Unread { node, .. } => vec![*node],
             Stall::Failing(suspect) => suspect.subject.nodes(&self.cluster.client_nodes()),
+            Stall::Unshown(_) => Vec::new(),
         };
         let calm = self.cluster.now().since(self.watch.monitor.calm_since());
         Finding { stall, nodes, calm, doubt, exit: self.exit.take() }
@@ -104,6 +125,11 @@ impl<'r> Inquiry<'r> {
 
     fn try_all(&mut self) -> Result<(), Halt> {
         if self.watch.terms.is_healed {
+            let serving = self.cluster.view().serving;
+            let is_any_up = self.nodes.iter().any(|node| serving.contains(node));
+            if self.nodes.is_empty() || !is_any_up && self.watch.has_lost_node(self.cluster) {
+                return Err(Halt::Aborted("no node for clients is left".to_owned()));
+            }
             self.await_nodes()?;
             self.await_subjects()?;
             self.await_end_of_retries()?;
@@ -151,6 +177,9 @@ impl<'r> Inquiry<'r> {
             }
             Stall::Unread { .. } if self.watch.monitor.fault_kinds().contains(&FaultKind::Clock) => {
                 return Some("an earlier write may have a timestamp from a clock that was ahead".to_owned());
+            }
+            _ if self.watch.has_lost_node(self.cluster) => {
+                return Some("a node has exited because of a fault, and is still down".to_owned());
             }
             _ if self.watch.terms.is_simulated => return None,
             _ => {}
@@ -232,12 +261,13 @@ impl<'r> Inquiry<'r> {
 
     fn is_worth_trying(&self, subject: &Subject) -> bool {
         let Watch { monitor, terms, .. } = &self.watch;
-        if subject.is_custom_key() || (!terms.may_write && !subject.class.only_reads()) {
+        let only_reads = subject.class.only_reads() || terms.is_custom_read(&subject.class);
+        if !only_reads && (subject.is_custom_key() || !terms.may_write) {
             return false;
         }
         let failing = monitor.failing(subject);
         match subject.class {
-            Class::Custom(_) => failing.is_some_and(|suspect| suspect.last_failure.answer == Answer::Silent),
+            Class::Custom(_) => failing.is_some_and(|suspect| terms.is_telling(&suspect)),
             // These may wait for an element or for the holder of the lock, which no client provides any more.
             Class::Dequeues | Class::Locks => {
                 let suspects = monitor.suspects(self.cluster.now(), Sensitivity::Lasting, &self.nodes);
@@ -256,10 +286,9 @@ impl<'r> Inquiry<'r> {
             for node in subject.nodes(&self.nodes) {
                 self.watch.values.renew(&mut call);
                 let outcome = self.call(node, call.clone(), terms.timeout_of_probe(waited))?;
-                let is_answered =
-                    subject.class.is_custom() && subject.class.answer(&outcome) != Answer::Silent;
                 let is_unsupported = outcome == Outcome::Fail(FailReason::Unserved);
-                if is_answered || is_unsupported || self.watch.monitor.failing(subject).is_none() {
+                let failing = self.watch.monitor.failing(subject);
+                if is_unsupported || failing.is_none_or(|suspect| !terms.is_telling(&suspect)) {
                     return Ok(());
                 }
             }
@@ -336,14 +365,14 @@ impl<'r> Inquiry<'r> {
     fn call(&mut self, node: NodeId, call: Call, timeout: Duration) -> Result<Outcome, Halt> {
         let process = self.clients.remove(&node).unwrap_or(ProcessId(self.watch.last_process.0 + 1));
         self.watch.observe(self.cluster.now(), &Event::Invoke { process, node, call: call.clone() });
-        self.cluster.invoke(process, node, call, timeout).map_err(|_| Halt::Aborted)?;
+        self.cluster.invoke(process, node, call, timeout)?;
 
         let end = self.cluster.now() + timeout + self.watch.terms.patience;
         let outcome = loop {
             match self.next_outcome(end)? {
                 Some((completed, outcome)) if completed == process => break outcome,
                 Some(_) => {}
-                None => return Err(Halt::Aborted),
+                None => return Err(Halt::Aborted(format!("a call through {node} has no outcome"))),
             }
         };
         self.watch.observe(self.cluster.now(), &Event::Complete { process, outcome: outcome.clone() });
@@ -367,20 +396,27 @@ impl<'r> Inquiry<'r> {
     fn next_outcome(&mut self, end: Time) -> Result<Option<(ProcessId, Outcome)>, Halt> {
         while self.cluster.now() < end {
             if self.stop.load(Ordering::Relaxed) {
-                return Err(Halt::Aborted);
+                return Err(Halt::Aborted("the run was interrupted; let it finish".to_owned()));
             }
             // Short steps let a signal end the wait for a real cluster.
             let until =
                 if self.watch.terms.is_simulated { end } else { end.min(self.cluster.now() + PROMPT) };
-            match self.cluster.next(until).map_err(|_| Halt::Aborted)? {
+            match self.cluster.next(until)? {
                 Some(ClusterEvent::Completed { process, outcome }) => return Ok(Some((process, outcome))),
                 Some(ClusterEvent::Exited { node, how }) => {
-                    if EXPLAINING_EXITS.iter().any(|kind| self.watch.monitor.fault_kinds().contains(kind)) {
-                        return Err(Halt::Aborted);
+                    let exit = format!("{node} has exited after the history: {how}");
+                    self.watch.note_fault(self.cluster.now(), &Event::Died { node, how });
+                    match self.watch.exits().verdict {
+                        Verdict::Valid => return Err(Halt::Excused),
+                        Verdict::Unknown => return Err(Halt::Aborted(exit)),
+                        Verdict::Invalid => self.exit = self.exit.take().or(Some(exit)),
                     }
-                    self.exit.get_or_insert(format!("{node} has exited after the history: {how}"));
                 }
-                Some(ClusterEvent::Violated(_)) => return Err(Halt::Aborted),
+                Some(ClusterEvent::Violated(violation)) => {
+                    let why =
+                        format!("{} was violated after the history: {}", violation.property, violation.story);
+                    return Err(Halt::Aborted(why));
+                }
                 _ => {}
             }
         }

@@ -11,15 +11,18 @@ pub(super) mod logs;
 mod machine;
 mod probes;
 mod report;
+#[cfg(test)]
+mod tests;
 
 pub use exits::late_exits;
 pub use inquiry::Inquiry;
 pub use probes::{FreshValues, first_write, is_simple_write};
 pub use report::{is_logged_late, retried_line};
 
-use checkers::progress::{Class, Monitor, Suspect};
+use checkers::progress::{Answer, Class, Monitor, Suspect};
+use checkers::{Budget, Checker, Report, UnexpectedExits};
 use cluster::Cluster;
-use history::{Call, Event, NodeId, Outcome, ProcessId, Time};
+use history::{Call, Event, History, NodeId, Outcome, ProcessId, Time};
 use std::time::Duration;
 
 /// The name of the report. Only runs that have not shown their progress have it.
@@ -46,6 +49,8 @@ pub struct Terms {
     pub is_healed: bool,
     /// Whether no later check compares the data with the history.
     pub may_write: bool,
+    /// The names of the custom operations that only read. Their arguments can be used again.
+    pub custom_reads: Vec<String>,
 }
 
 impl Terms {
@@ -71,6 +76,19 @@ impl Terms {
     pub fn can_decide(&self, class: &Class) -> bool {
         self.is_healed && !class.is_custom() && (self.may_write || class.only_reads())
     }
+
+    fn is_custom_read(&self, class: &Class) -> bool {
+        matches!(class, Class::Custom(name) if self.custom_reads.contains(name))
+    }
+
+    /// Returns whether the last failure of a suspect cannot be the rejection of a repeated custom operation.
+    fn is_telling(&self, suspect: &Suspect) -> bool {
+        let class = &suspect.subject.class;
+        let last = &suspect.last_failure;
+        !class.is_custom()
+            || last.answer == Answer::Silent
+            || self.is_custom_read(class) && last.is_unavailable()
+    }
 }
 
 /// What a run has seen of the progress of its system.
@@ -82,6 +100,8 @@ pub struct Watch {
     pub overdue: Option<Overdue>,
     values: FreshValues,
     last_process: ProcessId,
+    /// The faults and the exits so far, including the exits during the inquiry.
+    faults: History,
 }
 
 /// A suspect that has outlasted the patience.
@@ -94,7 +114,14 @@ pub struct Overdue {
 
 impl Watch {
     pub fn new(terms: Terms, monitor: Monitor) -> Watch {
-        Watch { terms, monitor, overdue: None, values: FreshValues::above(0), last_process: ProcessId(0) }
+        Watch {
+            terms,
+            monitor,
+            overdue: None,
+            values: FreshValues::above(0),
+            last_process: ProcessId(0),
+            faults: History::new(),
+        }
     }
 
     /// Follows the next event of the history.
@@ -103,11 +130,23 @@ impl Watch {
             self.last_process = self.last_process.max(*process);
             self.values.avoid(call);
         }
+        self.note_fault(now, event);
         self.monitor.observe(now, event);
     }
 
-    /// Returns whether a node has exited and is still down. An exit has its own checker, and explains all
-    /// that follows.
+    fn note_fault(&mut self, now: Time, event: &Event) {
+        if matches!(event, Event::Inject(_) | Event::Injected { .. } | Event::Died { .. }) {
+            // Only a time that goes back would be refused, and the real history reports that.
+            let _refused = self.faults.push(now, event.clone());
+        }
+    }
+
+    /// Returns the report on the exits so far. It is valid if faults explain all of them.
+    fn exits(&self) -> Report {
+        UnexpectedExits.check(&self.faults, &Budget::default())
+    }
+
+    /// Returns whether a node has exited and is still down, which may explain each call that fails.
     pub fn has_lost_node(&self, cluster: &dyn Cluster) -> bool {
         if !self.monitor.has_exit() {
             return false;
@@ -117,7 +156,7 @@ impl Watch {
     }
 }
 
-/// One way in which a system does not work.
+/// One way in which a system does not work, or may not work.
 #[derive(Debug)]
 enum Stall {
     NotReady(NodeId),
@@ -131,6 +170,8 @@ enum Stall {
     },
     /// The node reports the failures with these patterns again and again.
     Retrying(NodeId, Vec<String>),
+    /// The inquiry has shown neither a stall nor that the system works, for this reason.
+    Unshown(String),
 }
 
 /// A stall, as the result of an [`Inquiry`].

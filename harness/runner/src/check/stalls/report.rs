@@ -23,6 +23,9 @@ impl Finding {
     /// the system need not recover, and `run` is the run directory, unless the run has no files.
     pub fn report(self, history: &History, beyond_promise: Option<String>, run: Option<&Path>) -> Report {
         let mut what = self.description();
+        if matches!(self.stall, Stall::Unshown(_)) {
+            return Report::unknown(NAME, what);
+        }
         if let Some(exit) = &self.exit {
             let _ = write!(what, "; {}", shortened(exit, 300));
         }
@@ -54,6 +57,7 @@ impl Finding {
         match &self.stall {
             Stall::NotReady(_) => "never ready again".to_owned(),
             Stall::Retrying(..) => ENDLESS_RETRIES.to_owned(),
+            Stall::Unshown(_) => NAME.to_owned(),
             Stall::Unread { .. } => "writes are never visible again".to_owned(),
             Stall::Failing(suspect) => match &suspect.subject.class {
                 Class::Custom(_) => "operations never succeed again".to_owned(),
@@ -85,6 +89,7 @@ impl Finding {
                 shortened(outcome, 300)
             ),
             Stall::Failing(suspect) => describe_failures(suspect),
+            Stall::Unshown(why) => format!("it was not seen to work at the end: {}", shortened(why, 300)),
         }
     }
 

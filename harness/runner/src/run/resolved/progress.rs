@@ -64,7 +64,7 @@ impl Resolved {
             SystemSpec::Defined(definition) => definition.cluster.start_seconds.unwrap_or(0),
             _ => 0,
         };
-        let terms = Terms {
+        let mut terms = Terms {
             patience: usual.max(Duration::from_secs(start_seconds)),
             timeout: spec.timeout(),
             is_simulated,
@@ -75,6 +75,7 @@ impl Resolved {
                 .checks
                 .iter()
                 .all(|check| check.is_live() || !matches!(check.method, Method::Output(..))),
+            custom_reads: Vec::new(),
         };
         let mut monitor = Monitor::new(self.system.application().balance != Balance::Leader);
         if self.application.operations.is_some()
@@ -82,6 +83,7 @@ impl Resolved {
             && let Some((_, workload)) = rules.workload(self.workload.name)
         {
             monitor.follow_custom_keys(workload.keyed_operations());
+            terms.custom_reads = workload.reads();
         }
         Some(Watch::new(terms, monitor))
     }
