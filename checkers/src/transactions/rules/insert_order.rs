@@ -297,7 +297,7 @@ mod tests {
             ("A txn w1=1 ?; B txn w2=1; C txn r1=nil r2=1", Verdict::Valid, Verdict::Valid),
             ("A txn w1=1 !; B txn w2=1; C txn r1=nil r2=1", Verdict::Valid, Verdict::Valid),
             ("A txn w1=1; B txn w2=1; C txn r1=1 r2=nil", Verdict::Valid, Verdict::Valid),
-            ("A txn w1=1; A txn w1=2; C txn r1=nil r2=1", Verdict::Unknown, Verdict::Unknown),
+            ("A txn w1=1; A txn w1=2; B txn w2=1; C txn r1=nil r2=1", Verdict::Unknown, Verdict::Unknown),
         ] {
             for (earlier, verdict) in [(RealTime, real_time), (Session, session)] {
                 let report = InsertOrder { earlier }.report(&script(text));
