@@ -89,6 +89,13 @@ fn soak_a_service_that_stays_stuck_does_not_pass() {
         ("service.toml", include_str!("saboteurs/stalls/service.toml")),
         ("totals.py", include_str!("saboteurs/totals.py")),
     ]);
+    // The scenario `all-restart` needs three nodes and a leader.
+    project.replace("service.toml", "nodes = 1", "nodes = 3");
+    let leader = r#"cluster = { leader = { command = ["test", "{{ id }}", "=", "1"] },"#;
+    project.replace("service.toml", "cluster = {", leader);
+    // With slow starts, the stall begins after the last write of that scenario, and before its end.
+    project.replace("service.toml", "start = [", r#"start = ["sh", "-c", 'sleep 2; exec "$@"', "sh", "#);
+
     for (design, code) in [("writes hang", 1), ("writes fail", 1), ("plain", 0)] {
         project.write("design", design);
         project.expect(code, "test service.toml --on sim --seed 1 --scenario classic");
