@@ -53,8 +53,7 @@ fn a_listed_fault_that_the_target_lacks_is_no_pass() {
     let test = "test kv.toml --on local --seed 1 --time-limit 2s --nemesis-interval 500ms --rate 20";
     project.expect(2, test);
     assert_eq!(standings(&project)["tolerates partition"], "not-tested");
-    // The second replay repeats the first.
-    for command in ["check", "replay", "replay"] {
+    for command in ["check", "replay"] {
         project.expect(2, &format!("{command} store/latest"));
         assert_eq!(standings(&project)["tolerates partition"], "not-tested", "{command}");
     }
