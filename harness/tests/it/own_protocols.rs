@@ -30,7 +30,7 @@ fn a_definition_without_records_is_pointed_to_all_or_nothing() {
 #[ignore = "real: needs ptrace, namespaces and Python"]
 fn a_sound_two_phase_commit_passes_with_records_and_without() {
     let project = two_phase_commit();
-    for seed in 1..=3 {
+    for seed in 1..=tiers::scaled(1, 3) {
         project.expect(0, &format!("{COMMIT} --nemesis partition,crash --seed {seed}"));
         assert_eq!(project.reports()["atomicity"]["verdict"], "valid");
     }

@@ -114,7 +114,7 @@ fn a_stall_without_faults_is_checked_again_shrunk_and_replayed() {
     project.expect(1, &format!("{REGISTERS} --time-limit 1s --nemesis none --set design=fills-up"));
     assert_eq!(stall(&project), "writes never succeed again");
     project.expect(1, "check store/latest");
-    project.expect(1, "shrink store/latest --time-budget 5s");
+    project.expect(1, "shrink store/latest");
     project.expect(1, "replay store/latest/bug.tribunal --trust");
 }
 

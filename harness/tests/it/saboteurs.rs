@@ -243,7 +243,17 @@ fn soak_search() {
 #[test]
 #[ignore = "real: needs ptrace, namespaces and Python"]
 fn regression_test() {
-    let project = with_regression_test(&format!("{RESTART} {REGISTER}"));
+    // This run has no needless call, so the first attempt of the shrinker suffices on any machine.
+    let project = project();
+    project.write("sabotage", "forgets");
+    project.write(
+        "calls.json",
+        r#"{"main": [{"time": "1s", "client": 0, "node": 1, "call": {"write": {"key": 0, "value": 1}}}],
+            "final": [{"time": "3s", "client": 0, "node": 1, "call": {"read": {"key": 0}}}]}"#,
+    );
+    project.expect(1, &simulated(&format!("{RESTART} --workload atomic --operations calls.json")));
+    project.expect(1, "shrink store/latest --time-budget 2s");
+    project.shell("cp store/latest/bug.tribunal .");
     check_row(&project, &["replay bug.tribunal --trust"], ["500", "401"]);
 }
 

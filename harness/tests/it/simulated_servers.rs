@@ -240,5 +240,8 @@ fn soak_a_standby_connects_again_if_its_primary_loses_power_during_the_handshake
     let line = "test postgres --on sim --seed 1 --set scenario=standbys --workload set --rate 10 --time-limit 10s --nemesis none \
                 --strike 1s:kill:n3:lasting=50ms@sync:*,\
                 1s:crash:n1:lasting=25ms:held=300ms:after=280ms@function:replication_scanner_is_replication_command";
-    run_line(line, TempDir::new().unwrap().path()).assert_transcript(0, &["VALID under kill, crash"]);
+    let ended = run_line(line, TempDir::new().unwrap().path());
+    ended.assert_code(0);
+    let tested = ended.out.lines().find_map(|line| line.strip_prefix("VALID under ")).unwrap_or_default();
+    assert!(tested.contains("kill") && tested.contains("crash"), "{}", ended.transcript());
 }

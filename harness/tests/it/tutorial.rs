@@ -96,6 +96,15 @@ fn the_first_chapters_show_what_the_program_prints() {
     follow(&["docs/tutorial/first-verdict.md", "docs/tutorial/bug.md"]);
 }
 
+/// The guide whose `doctor` simulates a cluster of Redis once for each of its workloads.
+const SLOW_GUIDE: &str = "docs/guides/simulator.md";
+
+#[test]
+#[ignore = "soak: simulates Redis with each of its workloads"]
+fn soak_the_guide_to_the_simulator_shows_what_the_program_prints() {
+    follow(&[SLOW_GUIDE]);
+}
+
 #[test]
 #[ignore = "real: needs python3"]
 fn the_guides_and_the_reference_show_what_the_program_prints() {
@@ -103,8 +112,11 @@ fn the_guides_and_the_reference_show_what_the_program_prints() {
     let mut followed = 0;
     for folder in ["docs/guides", "docs/reference"] {
         for entry in fs::read_dir(root.join(folder)).expect("the folder exists").flatten() {
-            if fs::read_to_string(entry.path()).is_ok_and(|text| text.contains("```console\n$ ")) {
-                follow(&[&format!("{folder}/{}", entry.file_name().display())]);
+            let page = format!("{folder}/{}", entry.file_name().display());
+            let has_commands =
+                fs::read_to_string(entry.path()).is_ok_and(|text| text.contains("```console\n$ "));
+            if has_commands && page != SLOW_GUIDE {
+                follow(&[&page]);
                 followed += 1;
             }
         }
