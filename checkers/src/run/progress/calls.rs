@@ -25,11 +25,18 @@ pub enum Class {
     Locks,
     /// Requests for the leader. Only an answer that names one is a success.
     Elections,
-    /// The requests of the workload for any API that read. Its endpoints have no classes of their own,
-    /// because a working service may never serve some of them.
+    /// The requests of the workload for any API that read.
     ApiReads,
     /// The requests of that workload that write.
     ApiWrites,
+    /// Those of these requests that go to one endpoint. A working service may never serve some endpoints,
+    /// and others get few requests, so this is never a suspect. It is only tried at the end of a run.
+    Endpoint {
+        /// Whether the requests write.
+        is_write: bool,
+        /// The name of their operation.
+        name: String,
+    },
     /// The custom operation with this name.
     Custom(String),
 }
@@ -102,7 +109,16 @@ impl Class {
 
     /// Returns whether its calls change nothing.
     pub fn only_reads(&self) -> bool {
-        matches!(self, Class::Reads | Class::Elections | Class::ApiReads)
+        matches!(
+            self,
+            Class::Reads | Class::Elections | Class::ApiReads | Class::Endpoint { is_write: false, .. }
+        )
+    }
+
+    /// Returns the endpoint of one of its calls, if that is a request to an API.
+    pub(super) fn endpoint(&self, call: &Call) -> Option<Class> {
+        let name = call.as_own().filter(|_| self.is_of_api())?.name.clone();
+        Some(Class::Endpoint { is_write: !self.only_reads(), name })
     }
 
     /// Returns whether its calls are requests of the workload for any API.
@@ -165,6 +181,7 @@ impl Display for Class {
             Class::Dequeues => "dequeues",
             Class::Locks => "requests for locks",
             Class::Elections => "elections",
+            Class::Endpoint { name, .. } => return write!(f, "requests {name}"),
             Class::Custom(name) => return write!(f, "{name} operations"),
         })
     }

@@ -169,7 +169,7 @@ pub(super) struct Lanes {
     pub all: Lane,
     pub nodes: BTreeMap<NodeId, Lane>,
     pub keys: BTreeMap<Key, Lane>,
-    has_failed: bool,
+    pub has_failed: bool,
     /// Whether a node that has never served has answered all the same, as a follower does.
     do_followers_answer: bool,
 }

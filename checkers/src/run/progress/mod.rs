@@ -105,6 +105,8 @@ pub struct Monitor {
     /// The custom operations whose keys are followed, by their names.
     keyed_operations: BTreeMap<String, KeyedOperation>,
     classes: BTreeMap<Class, Lanes>,
+    /// The endpoints of an API, since their first success.
+    endpoints: BTreeMap<Class, Lanes>,
     open: BTreeMap<ProcessId, OpenCall>,
     calm: Calm,
     phase: Option<Phase>,
@@ -270,6 +272,12 @@ impl Monitor {
             self.last_failed = now;
         }
 
+        if let Some(endpoint) = class.endpoint(&attempt.call)
+            && (answer == Answer::Served || self.endpoints.contains_key(&endpoint))
+        {
+            self.endpoints.entry(endpoint).or_default().record(&attempt);
+        }
+
         let custom_key = self.custom_key(&attempt.call);
         let lanes = self.classes.entry(class.clone()).or_default();
         lanes.record(&attempt);
@@ -384,7 +392,7 @@ impl Monitor {
     }
 
     fn lane(&self, subject: &Subject) -> Option<&Lane> {
-        let lanes = self.classes.get(&subject.class)?;
+        let lanes = self.classes.get(&subject.class).or_else(|| self.endpoints.get(&subject.class))?;
         match subject.scope {
             Scope::All => Some(&lanes.all),
             Scope::Node(node) => lanes.nodes.get(&node),
@@ -475,7 +483,8 @@ impl Monitor {
     }
 
     /// Returns the subjects that must still show at the end of a run that they work: each class, the nodes
-    /// that have not served since the last fault, and the keys whose last call has failed.
+    /// that have not served since the last fault, the keys whose last call has failed, and the endpoints that
+    /// have failed after a success.
     pub fn unproven(&self, clients: &[NodeId]) -> Vec<Subject> {
         let period = self.calm.period;
         let mut subjects = self.select(clients, |scope, lane| match scope {
@@ -497,6 +506,9 @@ impl Monitor {
             let whole = Subject { class: subject.class.clone(), scope: Scope::All };
             self.failing(&whole).is_some_and(|suspect| !suspect.must_work)
         });
+
+        let endpoints = self.endpoints.iter().filter(|(_, lanes)| lanes.has_failed);
+        subjects.extend(endpoints.map(|(class, _)| Subject { class: class.clone(), scope: Scope::All }));
         subjects
     }
 

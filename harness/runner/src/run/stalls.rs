@@ -68,7 +68,10 @@ pub(super) fn set_aside_usual_retries(
         reporter.warning(&format!(
             "a node keeps logging a failure, but no control run has shown that faults cause it: {line}"
         ));
+        let rest =
+            reports.iter().find(|report| report.checker == stalls::NAME).and_then(stalls::without_retries);
         reports.retain(|report| report.checker != stalls::NAME);
+        reports.extend(rest);
         // The next files of the run report a full disk.
         let _unwritten = context.files.directory.write_json(CHECKS_FILE, reports);
     }

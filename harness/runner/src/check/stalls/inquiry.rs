@@ -86,6 +86,7 @@ impl<'r> Inquiry<'r> {
             return None;
         }
         let overdue = self.watch.overdue.take();
+        let mut rest = None;
         let stall = match overdue {
             Some(overdue) if overdue.has_stalled => match self.unready_node() {
                 Some(node) => Stall::NotReady(node),
@@ -94,33 +95,38 @@ impl<'r> Inquiry<'r> {
             _ => {
                 let overdue = overdue.map(|overdue| overdue.suspect);
                 match self.try_all() {
-                    Err(Halt::Stalled(stall)) => *stall,
+                    Err(Halt::Stalled(stall)) => {
+                        if matches!(*stall, Stall::Retrying(..)) {
+                            rest = self.without_stall(overdue, None).map(Box::new);
+                        }
+                        *stall
+                    }
                     Err(Halt::Aborted(why)) => return self.without_stall(overdue, Some(why)),
                     Ok(()) | Err(Halt::Excused) => return self.without_stall(overdue, None),
                 }
             }
         };
         let doubt = self.doubt(&stall);
-        Some(self.finding(stall, doubt))
+        Some(Finding { rest, ..self.finding(stall, doubt) })
     }
 
     /// Returns what is left open although no stall was found. `obstacle` is what has ended the inquiry early.
-    fn without_stall(mut self, overdue: Option<Suspect>, obstacle: Option<String>) -> Option<Finding> {
+    fn without_stall(&self, overdue: Option<Suspect>, obstacle: Option<String>) -> Option<Finding> {
         if let Some((suspect, doubt)) = self.undecided(overdue) {
             return Some(self.finding(Stall::Failing(suspect), Some(doubt.to_owned())));
         }
-        let why = self.exit.take().or(obstacle)?;
+        let why = self.exit.clone().or(obstacle)?;
         Some(self.finding(Stall::Unshown(why), None))
     }
 
-    fn finding(mut self, stall: Stall, doubt: Option<String>) -> Finding {
+    fn finding(&self, stall: Stall, doubt: Option<String>) -> Finding {
         let nodes = match &stall {
             Stall::NotReady(node) | Stall::Retrying(node, _) | Stall::Unread { node, .. } => vec![*node],
             Stall::Failing(suspect) => suspect.subject.nodes(&self.cluster.client_nodes()),
             Stall::Unshown(_) => Vec::new(),
         };
         let calm = self.cluster.now().since(self.watch.monitor.calm_since());
-        Finding { stall, nodes, calm, doubt, exit: self.exit.take() }
+        Finding { stall, nodes, calm, doubt, exit: self.exit.clone(), rest: None }
     }
 
     fn try_all(&mut self) -> Result<(), Halt> {

@@ -17,7 +17,7 @@ mod tests;
 pub use exits::late_exits;
 pub use inquiry::Inquiry;
 pub use probes::{FreshValues, first_write, is_simple_write};
-pub use report::{is_logged_late, retried_line};
+pub use report::{is_logged_late, retried_line, without_retries};
 
 use checkers::progress::{Answer, Class, Monitor, Suspect};
 use checkers::{Budget, Checker, Report, UnexpectedExits};
@@ -186,4 +186,6 @@ pub struct Finding {
     doubt: Option<String>,
     /// How a node has exited during the inquiry.
     exit: Option<String>,
+    /// What is left open if endless retries turn out to be usual.
+    rest: Option<Box<Finding>>,
 }

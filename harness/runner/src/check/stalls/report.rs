@@ -15,13 +15,15 @@ use std::path::Path;
 const ENDLESS_RETRIES: &str = "endless retries";
 /// What precedes the repeated line of a log in an explanation.
 const BEFORE_LINE: &str = " keeps logging:\n    ";
+/// What precedes the doubt that remains without that line.
+const BEFORE_REST: &str = "\nApart from that, ";
 /// The number of nodes whose logs and threads an anomaly shows.
 const SHOWN_NODES: usize = 3;
 
 impl Finding {
     /// Returns the report, while the nodes still run. `beyond_promise` is a fault of the history from which
     /// the system need not recover, and `run` is the run directory, unless the run has no files.
-    pub fn report(self, history: &History, beyond_promise: Option<String>, run: Option<&Path>) -> Report {
+    pub fn report(mut self, history: &History, beyond_promise: Option<String>, run: Option<&Path>) -> Report {
         let mut what = self.description();
         if matches!(self.stall, Stall::Unshown(_)) {
             return Report::unknown(NAME, what);
@@ -43,6 +45,9 @@ impl Finding {
             None => format!("{what}."),
         };
         story += &run.map(|run| self.doings_of_nodes(run)).unwrap_or_default();
+        if let Some(rest) = self.rest.take() {
+            let _ = write!(story, "{BEFORE_REST}{}", rest.report(history, None, None).summary);
+        }
         let anomaly = Anomaly {
             name: self.name(),
             key: None,
@@ -170,6 +175,12 @@ pub fn retried_line(report: &Report) -> Option<&str> {
     }
     let (_, rest) = anomaly.story.split_once(BEFORE_LINE)?;
     rest.lines().next()
+}
+
+/// Returns what remains of a report of endless retries if these are usual.
+pub fn without_retries(report: &Report) -> Option<Report> {
+    let (_, rest) = report.anomalies.first()?.story.rsplit_once(BEFORE_REST)?;
+    Some(Report::unknown(NAME, rest.to_owned()))
 }
 
 /// Returns whether any of the `nodes` nodes has logged a line like `line` in the second half of a run, when

@@ -2,6 +2,7 @@
 
 use super::*;
 use checkers::Verdict;
+use checkers::own_model::{Request, Role, Step};
 use cluster::{Abilities, ClusterEvent, ClusterView, Facts, HarnessError};
 use history::{DiskFault, Evidence, Fault, Injection, Key, Phase, Reply, UnknownReason, Value};
 use std::sync::atomic::AtomicBool;
@@ -144,4 +145,46 @@ fn a_custom_read_is_tried_although_nothing_may_be_written() {
         call(&mut watch, Call::own(name, &Default::default()), outcome.clone());
         assert_eq!(verdict(watch, outcome, Vec::new(), false), expected, "{name}");
     }
+}
+
+#[test]
+fn an_endpoint_that_has_worked_must_answer_at_the_end() {
+    let status = |code: u16| {
+        Outcome::Ok(Reply::Custom { value: history::JsonText::of(&serde_json::json!({ "status": code })) })
+    };
+    let request = |operation: &str| {
+        let step = Step { operation: operation.to_owned(), ..Step::default() };
+        Request { role: Role::Setup, step, ..Request::default() }.call()
+    };
+    for (first, later, is_tried) in
+        [(200, TIMEOUT, true), (200, status(503), true), (200, status(500), false), (503, TIMEOUT, false)]
+    {
+        let mut watch = watch();
+        call(&mut watch, request("POST /b"), status(first));
+        call(&mut watch, request("POST /b"), later);
+        call(&mut watch, request("POST /b"), status(400));
+        call(&mut watch, request("POST /a"), status(200));
+        let subjects = watch.monitor.unproven(&[NodeId(1)]);
+        assert_eq!(subjects.iter().any(|subject| subject.to_string() == "requests POST /b"), is_tried);
+        assert_eq!(verdict(watch, status(409), Vec::new(), false), Verdict::Valid);
+    }
+}
+
+#[test]
+fn a_doubt_outlasts_retries_that_are_usual() {
+    let finding = |stall, rest| Finding {
+        stall,
+        nodes: Vec::new(),
+        calm: Duration::ZERO,
+        doubt: None,
+        exit: None,
+        rest,
+    };
+    let remains = |rest| {
+        let retries = finding(Stall::Retrying(NodeId(1), Vec::new()), rest);
+        without_retries(&retries.report(&History::new(), None, None)).map(|report| report.verdict)
+    };
+    let doubt = finding(Stall::Unshown("n2 has exited".to_owned()), None);
+    assert_eq!(remains(Some(Box::new(doubt))), Some(Verdict::Unknown));
+    assert_eq!(remains(None), None);
 }
