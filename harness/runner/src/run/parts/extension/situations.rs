@@ -10,19 +10,20 @@ use std::time::Duration;
 /// The messages with which the participants of the built-in commit protocols vote yes.
 const VOTES: [&str; 2] = ["yes", "prepared"];
 
-/// How often a coordinator is killed. Another participant may have voted no, and then nobody is in doubt.
-const FAILED_COORDINATORS: usize = 4;
+/// For how many seconds each coordinator stays down. Only a long outage can show blocking. A short one can
+/// show a decision without the coordinator, but about half of them leave nobody in doubt.
+const OUTAGES: [u64; 13] = [34, 34, 34, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2];
 
-/// Returns rounds in which a coordinator is killed when it receives a vote, and stays down for longer than a
-/// participant may be in doubt. `messages` are those for which a fault can wait.
+/// Returns rounds in which a coordinator is stopped when it receives a vote. `messages` are those for which a
+/// fault can wait.
 pub fn failed_coordinators(schedule: &Schedule, messages: &[MessageKind]) -> Vec<Plan> {
     let vote = messages.iter().find(|message| VOTES.contains(&message.to_string().as_str()));
     let stop = first_allowed(schedule, &[FaultKind::Kill, FaultKind::Crash]);
     let (Some(vote), Some(stop)) = (vote, stop) else { return Vec::new() };
     let kind = stop.kind;
-    let inject = Step::inject(second(2), stop.of(Selector::Subject));
-    let steps = vec![Step { when: Some(Trigger::Message(*vote)), ..inject }, Step::repair(second(36), kind)];
-    vec![Plan(steps); FAILED_COORDINATORS]
+    let inject =
+        Step { when: Some(Trigger::Message(*vote)), ..Step::inject(second(2), stop.of(Selector::Subject)) };
+    OUTAGES.iter().map(|down| Plan(vec![inject.clone(), Step::repair(second(2 + down), kind)])).collect()
 }
 
 /// Returns a round in which a follower is cut off, so that it begins new terms, and then restarts. It is
@@ -66,8 +67,8 @@ mod tests {
         let kill_of_leader = Request::from(Intent::new(FaultKind::Kill).of(Selector::Primaries));
         let votes: [MessageKind; 1] = ["yes".parse().unwrap()];
         for (faults, coordinators, restarts) in [
-            (vec![partition.clone(), kill.clone()], FAILED_COORDINATORS, 1),
-            (vec![kill], FAILED_COORDINATORS, 0),
+            (vec![partition.clone(), kill.clone()], OUTAGES.len(), 1),
+            (vec![kill], OUTAGES.len(), 0),
             (vec![partition, kill_of_leader], 0, 0),
         ] {
             let schedule = Schedule::new(faults, Duration::from_secs(5));
