@@ -4,7 +4,8 @@
 //! compared with their *references*: the last look before any fault at each space with the same writes.
 //! Some of these were made at once, and others after the background work. A field is lost if all references
 //! have the same value for it, and the space has another even after a long wait ([`Wait::Long`]). So what
-//! only background work would have changed does not count.
+//! only background work would have changed does not count. A reference that is made at once may still come
+//! after that work, so a field does not count either if any space of the run has shown it to change late.
 
 use super::evidence::DataFault;
 use super::fields::{Difference, is_within};
@@ -57,15 +58,30 @@ pub fn needs(evidence: &Evidence, space: &Space) -> Vec<Need> {
     vec![Need::Look { space: space.name.clone(), node: write.node, wait }]
 }
 
+/// Returns the fields that have changed in some space after the look that followed its last write at once.
+fn late_fields(evidence: &Evidence) -> BTreeSet<String> {
+    let mut fields = BTreeSet::new();
+    for space in evidence.spaces.values() {
+        if let Some(first) = space.calm_looks().find(|look| look.wait == Wait::None)
+            && let Some(settled) = space.look_after(Wait::Settled)
+        {
+            let differences = evidence.compare((space, first), (space, settled));
+            fields.extend(differences.into_iter().map(|difference| difference.path));
+        }
+    }
+    fields
+}
+
 /// Assesses each last space. `of_process` are the fields that any restart changes, or that all spaces share.
 pub(super) fn assess_all(evidence: &Evidence, of_process: &BTreeSet<String>) -> Vec<Assessment> {
     if fault(evidence).is_none() {
         return Vec::new();
     }
-    last_spaces(evidence).map(|space| assess(evidence, space, of_process)).collect()
+    let excused = &late_fields(evidence) | of_process;
+    last_spaces(evidence).map(|space| assess(evidence, space, &excused)).collect()
 }
 
-fn assess(evidence: &Evidence, space: &Space, of_process: &BTreeSet<String>) -> Assessment {
+fn assess(evidence: &Evidence, space: &Space, excused: &BTreeSet<String>) -> Assessment {
     let Some(look) = later_look(evidence, space) else { return Assessment::Undecided };
     let references = references(evidence, space);
     let reads_of_references = || references.iter().flat_map(|(_, look)| &look.reads);
@@ -82,7 +98,7 @@ fn assess(evidence: &Evidence, space: &Space, of_process: &BTreeSet<String>) -> 
     }
 
     let mut lost = lost_fields(evidence, space, look);
-    lost.retain(|field| !is_within(of_process, &field.path));
+    lost.retain(|field| !is_within(excused, &field.path));
     let knows_background_work = references.iter().any(|(_, look)| look.wait == Wait::None)
         && references.iter().any(|(_, look)| look.wait >= Wait::Settled);
     match lost.first() {

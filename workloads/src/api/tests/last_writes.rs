@@ -21,8 +21,9 @@ pub fn restart() -> Vec<Event> {
 }
 
 /// Returns the report of a server that stores a write only `lag` after its answer. Background work counts
-/// each write again after 30 ms, unless a restart comes first.
-fn report(lag: Duration) -> Report {
+/// each write again after 30 ms, unless a restart comes first. If the machine `slows_down` for the last
+/// writes, that work overtakes their reads.
+fn report(lag: Duration, mut slows_down: bool) -> Report {
     const BACKGROUND: Duration = Duration::from_millis(30);
     let time_limit = Duration::from_secs(1);
     let conditions = Conditions { time_limit, last_writes: Some(time_limit), ..Conditions::default() };
@@ -35,6 +36,7 @@ fn report(lag: Duration) -> Report {
         for (request, _) in requests {
             // Only an outline has no request, and only the last one comes after the time limit.
             if request.sent.line.is_empty() && now > Time::ZERO + time_limit {
+                slows_down = false;
                 for [written, indexed] in writes.values_mut() {
                     written.retain(|time| *time + lag < now);
                     indexed.retain(|time| *time < now);
@@ -44,9 +46,11 @@ fn report(lag: Duration) -> Report {
             if request.sent.line.starts_with("POST") {
                 written.push(now);
                 indexed.push(now + BACKGROUND);
+            } else if slows_down && now > Time::ZERO + time_limit {
+                indexed.fill(Time::ZERO);
             }
             let indexed = indexed.iter().filter(|time| **time < now).count();
-            let body = json!({"count": written.len(), "indexed": indexed});
+            let body = json!({"count": written.len(), "is_indexed": indexed == written.len()});
             answers.push(json!({"status": 200, "body": body.to_string()}));
         }
         answers
@@ -56,7 +60,7 @@ fn report(lag: Duration) -> Report {
 
 #[test]
 fn a_write_that_is_lost_within_a_moment_is_found_but_unfinished_background_work_is_excused() {
-    let sound = report(Duration::ZERO);
+    let sound = report(Duration::ZERO, false);
     assert_eq!(sound.verdict, Verdict::Valid, "{sound}");
     assert!(
         sound.measures.contains(&(WRITTEN_BEFORE.to_owned(), "kill: 2".to_owned())),
@@ -64,7 +68,17 @@ fn a_write_that_is_lost_within_a_moment_is_found_but_unfinished_background_work_
         sound.measures
     );
 
-    let lossy = report(Duration::from_millis(1));
+    let lossy = report(Duration::from_millis(1), false);
+    let names: Vec<&str> = lossy.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
+    assert_eq!(names, ["lost after acknowledgement in GET /{space} .count"], "{lossy}");
+}
+
+#[test]
+fn background_work_is_excused_also_if_only_earlier_reads_have_come_before_it() {
+    let sound = report(Duration::ZERO, true);
+    assert_eq!(sound.verdict, Verdict::Valid, "{sound}");
+
+    let lossy = report(Duration::from_millis(1), true);
     let names: Vec<&str> = lossy.anomalies.iter().map(|anomaly| anomaly.name.as_str()).collect();
     assert_eq!(names, ["lost after acknowledgement in GET /{space} .count"], "{lossy}");
 }
