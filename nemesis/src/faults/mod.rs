@@ -20,14 +20,14 @@ const THREAD: FaultType = FaultType::new(
     FaultKind::Thread,
     Effect::Processes,
     |_, nodes| Fault::Thread { nodes },
-    "one thread of a node is paused before a system call, while its others go on; not in `all`",
+    "one thread of a node is paused before a system call, while its others go on; in `all` only if the system lists it",
 );
 
 const HOLD: FaultType = FaultType::new(
     FaultKind::Hold,
     Effect::Resources,
     |_, nodes| Fault::Hold { nodes, hit: None },
-    "one thread of a node is held at a place in its program, while its others go on; not in `all`",
+    "one thread of a node is held at a place in its program, while its others go on; in `all` only if the system lists it",
 );
 
 /// The description that all custom faults share. They affect one node unless the user chooses others.

@@ -18,7 +18,7 @@ pub const NAMES: FaultType = FaultType {
         FaultKind::Dns,
         Effect::Network,
         record,
-        "names fail to resolve, or resolve late; not in `all`",
+        "names fail to resolve, or resolve late; in `all` only if the system lists it",
     )
 };
 

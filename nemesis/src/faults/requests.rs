@@ -30,7 +30,7 @@ pub const CONNECTION: FaultType = FaultType {
         FaultKind::Connection,
         Effect::Network,
         record_connection,
-        "TCP connections are reset, refused or stalled; not in `all`",
+        "TCP connections are reset, refused or stalled; in `all` only if the system lists it",
     )
 };
 
@@ -57,7 +57,7 @@ pub const REQUEST: FaultType = FaultType {
         FaultKind::Request,
         Effect::Network,
         record,
-        "single requests or their replies are lost, late or repeated; not in `all`",
+        "single requests or their replies are lost, late or repeated; in `all` only if the system lists it",
     )
 };
 

@@ -60,7 +60,7 @@ Exit codes: 0 valid, 1 invalid, 2 unknown, 254 usage error, 255 harness error
 
 Examples:
   tribunal test raft
-      tests five real Raft nodes under partitions, kills, pauses and packet faults
+      tests five real Raft nodes under partitions, crashes, clock skew and other faults
   tribunal test raft --on sim --bug stale-local-reads
       finds a planted bug in the simulator, and explains it
   tribunal check history.edn

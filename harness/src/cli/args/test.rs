@@ -20,7 +20,7 @@ use workloads::KeyDistribution;
 #[command(after_help = "--help shows all options and examples.")]
 #[command(after_long_help = "Examples:
   tribunal test raft
-      five real processes in network namespaces; 30 seconds of partitions, kills, pauses and packet faults
+      five real processes in network namespaces; 30 seconds of partitions, crashes, clock skew and other faults
   tribunal test raft --on sim --time-limit 60s --seed 7
       the same in the simulator; the same seed repeats the run exactly
   tribunal test raft --on sim --bug stale-local-reads
@@ -118,8 +118,8 @@ pub struct TestArgs {
     #[arg(long, help_heading = "Workload", hide_short_help = true)]
     pub retry: bool,
     /// Faults to inject: a list such as `partition,kill`; `none`; or `all` for every kind that the target
-    /// supports and the system tolerates, except `damage` [default: those of partition, kill, pause and
-    /// packets that `all` includes]
+    /// supports and the system tolerates, except `damage` [default: the faults that the system promises to
+    /// tolerate; without such a promise, at least partition, kill, pause and packets]
     ///
     /// After `:` an item can name a variant or the affected nodes: `partition:ring`, `kill:loop`,
     /// `pause:primaries`, `partition:mute:n1+n3`. After `@` it can name the event that triggers it:
