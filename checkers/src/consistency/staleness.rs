@@ -134,7 +134,7 @@ impl RegisterOps {
                 let mut at = returns.partition_point(|other| *other < write.returned) + 1;
                 while at < counts.len() {
                     counts[at] += 1;
-                    at += at & at.wrapping_neg();
+                    at += at.isolate_lowest_one();
                 }
             }
             // Count the added writes that returned before the read was invoked.
@@ -142,7 +142,7 @@ impl RegisterOps {
             let mut missed = 0;
             while at > 0 {
                 missed += counts[at];
-                at -= at & at.wrapping_neg();
+                at -= at.isolate_lowest_one();
             }
             if missed > 0
                 && let Some(first) = earliest

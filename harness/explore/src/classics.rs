@@ -107,7 +107,7 @@ impl Classics {
             scenarios.push((classic, classic.check_applies(&spec, &system).err()));
         }
 
-        let name = format!("{ALL}-{}", jiff::Zoned::now().strftime("%Y%m%dT%H%M%S%.3f"));
+        let name = format!("{ALL}-{}", jiff::ZonedDateTime::now().strftime("%Y%m%dT%H%M%S%.3f"));
         let directory = files::create_directory(&spec.store, "")
             .and_then(|_| create_numbered(&spec.store, &name))
             .map_err(|why| {

@@ -230,7 +230,7 @@ pub fn complete_shrunk_scenario(spec: &mut TestSpec, nodes: u16, file: &Path) {
 pub fn was_created_at_start(directory: &Path, test: &TestFile) -> Option<bool> {
     let born = jiff::Timestamp::try_from(fs::metadata(directory).ok()?.created().ok()?).ok()?;
     let started = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%S%.f", &test.started).ok()?;
-    let started = started.to_zoned(TimeZone::system()).ok()?.timestamp();
+    let started = started.to_zoned_datetime(TimeZone::system()).ok()?.timestamp();
     Some(test.host.name == Host::here().name && born.duration_since(started).as_millis().abs() < 1_000)
 }
 

@@ -30,7 +30,7 @@ fn blocks_of_real_systems(page: &str) -> Vec<&str> {
 
     let parts: Vec<&str> = page.split("```").collect();
     let mut found = Vec::new();
-    for pair in parts.chunks_exact(2) {
+    for pair in parts.as_chunks::<2>().0 {
         let heading = pair[0].lines().rfind(|line| line.starts_with('#')).unwrap_or_default();
         let paragraph = pair[0].trim_end().rsplit("\n\n").next().unwrap_or_default();
         let (language, body) = pair[1].split_once('\n').expect("a block has lines");

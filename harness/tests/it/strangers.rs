@@ -98,10 +98,10 @@ fn a_run_without_a_seal_is_own_if_its_directory_is_as_old() {
     let directory = project.path("old");
     let file = project.path("old/test.json");
     let born = fs::metadata(directory).and_then(|found| found.created()).expect("the time of birth is known");
-    let born = jiff::Zoned::try_from(born).expect("it is a usual time");
+    let born = jiff::ZonedDateTime::try_from(born).expect("it is a usual time");
     let mut test = json_file(&file);
     test["seal"].take();
-    let mut start_at = |time: &jiff::Zoned| {
+    let mut start_at = |time: &jiff::ZonedDateTime| {
         test["started"] = json!(time.strftime("%Y%m%dT%H%M%S%.3f").to_string());
         fs::write(&file, test.to_string()).expect("it can be written");
     };

@@ -9,6 +9,7 @@
 //! CONTRIBUTING.md has the commands.
 
 use libtest_mimic::{Arguments, Completion, Trial};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -33,6 +34,22 @@ pub fn wait_until(mut done: impl FnMut() -> bool) {
         assert!(Instant::now() < limit, "this did not happen within a minute");
         std::thread::sleep(Duration::from_millis(5));
     }
+}
+
+/// Returns the executable of an example of the package whose test is running.
+///
+/// # Panics
+/// If it has not been built.
+pub fn example(name: &str) -> PathBuf {
+    // Cargo puts tests into `build/PACKAGE/HASH/out`, and `examples` beside `build`.
+    let test = std::env::current_exe().expect("a test has an executable");
+    let example = test.ancestors().nth(4).expect("Cargo has built it").with_file_name("examples").join(name);
+    assert!(
+        example.exists(),
+        "{} is missing: run `cargo test --workspace`, which builds it",
+        example.display()
+    );
+    example
 }
 
 /// The name of a test, and a function that panics if it fails.

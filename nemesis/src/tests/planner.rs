@@ -178,7 +178,7 @@ fn a_series_ends_before_its_repair() {
 fn a_step_that_waits_for_an_event_is_followed_by_its_trigger() {
     let plan = plan(&Schedule::new(requests("kill@new-leader"), SECOND * 2), SECOND * 20, Rng::new(1));
     assert!(plan.0.len() > 9, "{plan:?}");
-    for steps in plan.0.chunks_exact(3) {
+    for steps in plan.0.as_chunks::<3>().0 {
         assert_eq!(steps[0], step(steps[0].at, "kill:subject@new-leader"));
         assert_eq!(steps[1], step(steps[0].at, "kill:primaries"));
         assert_eq!(steps[2], Step::repair(steps[2].at, FaultKind::Kill));
@@ -193,7 +193,7 @@ fn sparse_faults_come_one_at_a_time_and_leave_most_of_the_time_free() {
     for seed in 0..50 {
         let plan = plan(&sparse, 30 * SECOND, Rng::new(seed));
         let mut faulty = Duration::ZERO;
-        for pair in plan.0.chunks_exact(2) {
+        for pair in plan.0.as_chunks::<2>().0 {
             assert_eq!(pair[1], Step::repair(pair[1].at, pair[0].action.kind()), "seed {seed}");
             faulty += pair[1].at.since(pair[0].at);
         }

@@ -36,7 +36,7 @@ pub fn segments(file: &[u8]) -> Option<Vec<(usize, Range<usize>)>> {
     let header = Header::parse(file).ok()?;
     let segments = header.program_headers(LittleEndian, file).ok()?.iter().map(|segment| {
         let (from, length) = segment.file_range(LittleEndian);
-        Some((segment.p_type(LittleEndian) as usize, from as usize..from.checked_add(length)? as usize))
+        Some((segment.p_type(LittleEndian).0 as usize, from as usize..from.checked_add(length)? as usize))
     });
     segments.collect()
 }
@@ -53,8 +53,7 @@ pub fn code_ranges(file: &File) -> Vec<Range<u64>> {
 
     let sections: Vec<SectionHeader64<LittleEndian>> =
         table(file, header.e_shoff(LittleEndian), header.e_shnum(LittleEndian));
-    let sections =
-        sections.iter().filter(|section| section.sh_flags(LittleEndian) & u64::from(SHF_EXECINSTR) != 0);
+    let sections = sections.iter().filter(|section| section.sh_flags(LittleEndian).contains(SHF_EXECINSTR));
     let code: Vec<Range<u64>> =
         sections.filter_map(|section| section.file_range(LittleEndian)).map(range).collect();
     if !code.is_empty() {
@@ -63,7 +62,7 @@ pub fn code_ranges(file: &File) -> Vec<Range<u64>> {
 
     let segments: Vec<ProgramHeader64<LittleEndian>> =
         table(file, header.e_phoff(LittleEndian), header.e_phnum(LittleEndian));
-    let segments = segments.iter().filter(|segment| segment.p_flags(LittleEndian) & PF_X != 0);
+    let segments = segments.iter().filter(|segment| segment.p_flags(LittleEndian).contains(PF_X));
     segments.map(|segment| range(segment.file_range(LittleEndian))).collect()
 }
 

@@ -5,7 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
 
 use std::io::{BufRead, BufReader, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -19,10 +19,7 @@ const TICK: i64 = SECOND / 99;
 const CLOSE: i64 = SECOND / 2;
 
 fn example() -> PathBuf {
-    let here = std::env::current_exe().unwrap();
-    let example = here.parent().and_then(Path::parent).unwrap().join("examples/clocks");
-    assert!(example.exists(), "{} is missing: run `cargo test -p tribunal-linux`", example.display());
-    example
+    tiers::example("clocks")
 }
 
 /// A program that answers each line of input with what its clocks show. It is killed on drop.

@@ -12,19 +12,16 @@ use serde::de::DeserializeOwned;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// Returns the example's executable, which is next to the directory of this test.
+/// Returns the example's executable.
 fn program() -> PathBuf {
-    let here = std::env::current_exe().unwrap();
-    let program = here.parent().and_then(Path::parent).unwrap().join("examples/node");
-    assert!(program.exists(), "{} is missing: run `cargo test -p tribunal-node`", program.display());
-    program
+    tiers::example("node")
 }
 
 /// A directory with a node's data, ready file and log.

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 /// # Panics
 /// Never for the types of this crate: they have no maps of unknown length and no foreign serialisers.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("our own types are always encodable")
+    postcard::to_vec(value).expect("our own types are always encodable")
 }
 
 /// Decodes a message or record from the bytes that [`encode`] returned.

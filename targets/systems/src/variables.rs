@@ -11,7 +11,9 @@ use crate::definition::sections::Process;
 use cluster::{NodeConfig, Roles};
 use history::NodeId;
 use history::wording::shortened;
-use minijinja::{Environment, ErrorKind, UndefinedBehavior, Value};
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::{Serde, ValueKind};
+use minijinja::{Environment, ErrorKind, Output, State, UndefinedBehavior, Value};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -282,11 +284,12 @@ impl Variables {
         let roles = self.roles();
         let nodes = roles.get(role).map_or(&[][..], Vec::as_slice);
         let mut environment = environment();
-        environment.set_keep_trailing_newline(true);
-        environment.set_trim_blocks(true);
-        environment.set_lstrip_blocks(true);
+        let syntax =
+            SyntaxConfig::builder().keep_trailing_newline(true).trim_blocks(true).lstrip_blocks(true).build();
+        environment.set_syntax(syntax.expect("the delimiters are the usual ones"));
         environment.add_function("args", |words: Vec<Value>| {
-            let words: Vec<String> = words.iter().map(|word| format!("{WORD}{word}")).collect();
+            let texts = words.iter().map(|word| word.as_str().map_or_else(|| literal(word), str::to_owned));
+            let words: Vec<String> = texts.map(|text| format!("{WORD}{text}")).collect();
             format!("{SEPARATOR}{}{SEPARATOR}", words.join(&format!("{SEPARATOR}{SEPARATOR}")))
         });
 
@@ -316,7 +319,7 @@ impl Variables {
             settings: &self.settings,
         };
         environment
-            .render_str(&crate::line_breaks::kept(text), context)
+            .render_str(&crate::line_breaks::kept(text), Serde(context))
             .map_err(|error| self.explain(text, &error))
     }
 
@@ -376,12 +379,48 @@ fn listed_words(rendered: &str) -> Option<Vec<String>> {
 pub(crate) fn environment() -> Environment<'static> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment.set_formatter(write_value);
     environment.add_filter("tojson", |value: Value| {
         serde_json::to_string(&defined(value)?)
             .map_err(|why| minijinja::Error::new(ErrorKind::InvalidOperation, why.to_string()))
     });
     environment.add_filter("urlencode", |value: Value| defined(value).map(|value| url_encoded(&value)));
     environment
+}
+
+/// Writes a value into a template. The strings in lists and maps get double quotes, as JSON needs them.
+pub(crate) fn write_value(
+    output: &mut Output,
+    state: &mut State,
+    value: &Value,
+) -> Result<(), minijinja::Error> {
+    match value.kind() {
+        ValueKind::Seq | ValueKind::Iterable | ValueKind::Map => Ok(output.write_str(&literal(value))?),
+        _ => minijinja::escape_formatter(output, state, value),
+    }
+}
+
+fn literal(value: &Value) -> String {
+    let elements = || value.try_iter().into_iter().flatten();
+    match value.kind() {
+        ValueKind::String => serde_json::Value::from(value.to_string()).to_string(),
+        ValueKind::Seq | ValueKind::Iterable => {
+            let elements: Vec<String> = elements().map(|element| literal(&element)).collect();
+            format!("[{}]", elements.join(", "))
+        }
+        ValueKind::Map => {
+            let mut entries = Vec::new();
+            for key in elements() {
+                entries.push(format!(
+                    "{}: {}",
+                    literal(&key),
+                    literal(&value.get_item(&key).unwrap_or_default())
+                ));
+            }
+            format!("{{{}}}", entries.join(", "))
+        }
+        _ => value.to_string(),
+    }
 }
 
 /// Refuses an unknown variable as the input of a filter.
@@ -399,7 +438,7 @@ pub const RESERVED_IN_URLS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'
 /// digits and `-._~` stay.
 fn url_encoded(value: &Value) -> String {
     if let Some(pairs) = value.as_object().and_then(|object| object.try_iter_pairs())
-        && value.kind() == minijinja::value::ValueKind::Map
+        && value.kind() == ValueKind::Map
     {
         let pairs = pairs.map(|(name, value)| format!("{}={}", url_encoded(&name), url_encoded(&value)));
         return pairs.collect::<Vec<_>>().join("&");
@@ -516,6 +555,13 @@ mod tests {
             "n2 of 3 at 10.0.0.2:7000 in /run/n2/data and /run/n2: n1=10.0.0.2,n2=10.0.0.2,n3=10.0.0.3; 1+3";
         assert_eq!(variables.render(text).unwrap(), expected);
         assert_eq!(variables.render("a {b} ${c}\n").unwrap(), "a {b} ${c}\n", "other braces are text");
+    }
+
+    #[test]
+    fn the_strings_in_lists_and_maps_have_double_quotes() {
+        let render = |text| variables("10.0.0.2").render(text).unwrap();
+        assert_eq!(render(r#"{{ ['a"b', id, {'c': ['d']}] }}"#), r#"["a\"b", 2, {"c": ["d"]}]"#);
+        assert_eq!(render("{{ nodes | map(attribute='name') }}"), r#"["n1", "n2", "n3"]"#);
     }
 
     #[test]

@@ -54,7 +54,7 @@ impl SharedBudget {
     /// of the time that is left.
     pub fn reserve_quarter(&self) -> Reservation<'_> {
         let (Ok(before) | Err(before)) =
-            self.reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |reserved| {
+            self.reserved.try_update(Ordering::Relaxed, Ordering::Relaxed, |reserved| {
                 Some(reserved + self.quarter_of_rest(reserved))
             });
         let time = self.budget.left() / 4;
@@ -72,7 +72,7 @@ impl SharedBudget {
     /// Reserves this many bytes, or fails if not enough memory is left.
     pub fn reserve(&self, bytes: usize) -> Result<(), StopReason> {
         // Other threads must never see more reserved than there is.
-        let update = self.reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |reserved| {
+        let update = self.reserved.try_update(Ordering::Relaxed, Ordering::Relaxed, |reserved| {
             reserved.checked_add(bytes).filter(|sum| *sum <= self.budget.bytes)
         });
         if update.is_ok() { Ok(()) } else { Err(StopReason::Memory) }

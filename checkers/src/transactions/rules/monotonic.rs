@@ -265,7 +265,7 @@ mod tests {
             let outcome =
                 if is_known { Outcome::Ok(Reply::Done) } else { Outcome::Unknown(UnknownReason::Timeout) };
             let ended = push(Event::Complete { process: ProcessId(place as u32), outcome });
-            rows[place].addition.ended = Some(ended).filter(|_| is_known);
+            rows[place].addition.ended = is_known.then_some(ended);
         }
         rows.retain(|row| row.addition.ended.is_some() || rng.below(2) == 0);
         let process = ProcessId(99);

@@ -293,7 +293,7 @@ mod tests {
                 return Err(failure);
             }
             let mut result = Executor::new(&AtomicBool::new(false)).execute(args)?;
-            result.failure = Some(failure).filter(|_| seed != Some(4));
+            result.failure = (seed != Some(4)).then_some(failure);
             if seed == Some(2) {
                 // The last event is the end of the run.
                 let recorded = result.history.entries();

@@ -156,6 +156,6 @@ pub fn page(systems: &[Coverage]) -> String {
     markup::page(
         "What the search has reached",
         include_str!("places.html"),
-        BTreeMap::from([("systems", systems)]),
+        minijinja::context! { systems => minijinja::value::Serde(systems) },
     )
 }

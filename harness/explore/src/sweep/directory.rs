@@ -24,7 +24,7 @@ const SEAL: &str = "seal";
 /// # Errors
 /// If it cannot be written.
 pub fn create(store: &Path, plan: &SweepPlan) -> Result<PathBuf, HarnessError> {
-    create_at(store, &jiff::Zoned::now().strftime("%Y%m%dT%H%M%S%.3f").to_string(), plan)
+    create_at(store, &jiff::ZonedDateTime::now().strftime("%Y%m%dT%H%M%S%.3f").to_string(), plan)
 }
 
 /// Creates the directory of a sweep that began at this time.

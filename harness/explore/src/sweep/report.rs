@@ -10,6 +10,7 @@ use super::findings::{Finding, Smallest, State, Triage};
 use super::results::{self, Subject, TestLine};
 use crate::Conclusion;
 use checkers::Verdict;
+use minijinja::value::Serde;
 use minijinja::{Value, context};
 use runner::check::promises::Promises;
 use runner::check::rules::SUITE_FOLDER;
@@ -331,7 +332,7 @@ impl<'r> Report<'r> {
         for (entry, state) in &self.known {
             let (state, evidence) = self.words(entry, state);
             let first_run = self.runs_of(entry).find_map(|line| link(line.run.as_deref()?));
-            known.push(context! { entry, state, evidence, link => first_run });
+            known.push(context! { entry => Serde(entry), state, evidence, link => first_run });
         }
 
         let (new, undecided) = self.new_and_undecided();
@@ -350,9 +351,9 @@ impl<'r> Report<'r> {
             known,
             warnings => self.warnings(),
             gaps => results::gaps(self.results),
-            excused => self.excused_failures().iter().take(MAX_FINDINGS).collect::<Vec<_>>(),
-            rules => self.rules().into_iter().collect::<Vec<_>>(),
-            assertions => self.assertions().into_iter().collect::<Vec<_>>(),
+            excused => Value::from_iter(self.excused_failures().iter().take(MAX_FINDINGS).map(Serde)),
+            rules => Serde(Vec::from_iter(self.rules())),
+            assertions => Serde(Vec::from_iter(self.assertions())),
             reached => results::reached(self.results),
         }
     }
@@ -363,8 +364,8 @@ impl<'r> Report<'r> {
         for finding @ Finding { runs, smallest, .. } in findings.iter().take(MAX_FINDINGS) {
             let smallest = smallest.as_ref().map(|Smallest { shrunk, .. }| {
                 context! {
-                    size => shrunk.size,
-                    story => shrunk.story,
+                    size => &shrunk.size,
+                    story => &shrunk.story,
                     link => link(&shrunk.run),
                     file => shrunk.run.join(portable::FILE).display().to_string(),
                 }

@@ -1,18 +1,17 @@
 //! Fills the templates of small pages.
 
 use checkers::markup::escaped;
-use minijinja::Environment;
+use minijinja::{Environment, Value};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Serialize;
 
 /// Returns a page with this title, whose body is a template of minijinja filled with `values`. These are
 /// escaped, unless they were made by `Value::from_safe_string`.
-pub fn page(title: &str, template: &str, values: impl Serialize) -> String {
+pub fn page(title: &str, template: &str, values: Value) -> String {
     framed(title, &filled(template, values))
 }
 
 /// Returns only the body of a [`page`].
-pub fn filled(template: &str, values: impl Serialize) -> String {
+pub fn filled(template: &str, values: Value) -> String {
     let mut templates = Environment::new();
     templates.set_formatter(|page, _, value| {
         let text = if value.is_safe() { value.to_string() } else { escaped(&value.to_string()) };

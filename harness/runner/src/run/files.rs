@@ -47,7 +47,7 @@ pub(super) struct RunFiles {
 impl RunFiles {
     /// Creates the empty directory for a run of this test.
     pub fn create(resolved: &Resolved) -> Result<RunFiles, HarnessError> {
-        let started = jiff::Zoned::now().strftime("%Y%m%dT%H%M%S%.3f").to_string();
+        let started = jiff::ZonedDateTime::now().strftime("%Y%m%dT%H%M%S%.3f").to_string();
         let spec = &resolved.test.spec;
         let name = format!("{}-{}", resolved.system.name(), resolved.workload.name);
         let (directory, created) = if shares_run_directory() {

@@ -299,7 +299,7 @@ impl Timestamps {
             number(&found, "second")?,
             nanoseconds,
         );
-        let moment = time.ok()?.to_zoned(zone(&found)?).ok()?.timestamp();
+        let moment = time.ok()?.to_zoned_datetime(zone(&found)?).ok()?.timestamp();
         i64::try_from(moment.as_nanosecond()).ok()
     }
 }

@@ -48,7 +48,7 @@ impl ResultFolder {
     /// # Errors
     /// If it cannot be created.
     pub fn create(store: &Path, kind: Kind) -> Result<ResultFolder, HarnessError> {
-        let folder = ResultFolder::create_at(store, kind, &jiff::Zoned::now()).map_err(|error| {
+        let folder = ResultFolder::create_at(store, kind, &jiff::ZonedDateTime::now()).map_err(|error| {
             HarnessError::new(format!("create a directory in {}", store.display()), error)
                 .advise("Choose a writable directory with --store DIR.")
         })?;
@@ -56,7 +56,7 @@ impl ResultFolder {
         Ok(folder)
     }
 
-    fn create_at(store: &Path, kind: Kind, time: &jiff::Zoned) -> io::Result<ResultFolder> {
+    fn create_at(store: &Path, kind: Kind, time: &jiff::ZonedDateTime) -> io::Result<ResultFolder> {
         files::create_directory(store, "")?;
         let path = create_numbered(store, &format!("{}-{}", kind.name, format_start(time)))?;
         Ok(ResultFolder { path, kind })
@@ -161,7 +161,7 @@ impl ResultFolder {
     }
 
     fn keep_copies(&self, written: SystemTime) -> io::Result<()> {
-        let time = jiff::Zoned::try_from(written).map_err(io::Error::other)?;
+        let time = jiff::ZonedDateTime::try_from(written).map_err(io::Error::other)?;
         let folder = ResultFolder::create_at(self.store(), self.kind, &time)?;
         for name in self.kind.files {
             match files::read(self.store(), name) {

@@ -486,7 +486,7 @@ pub(super) fn is_link_to_run(at: &Path) -> bool {
 }
 
 /// Returns a time as the names of directories have it, such as `20260314T092653.589`.
-pub(super) fn format_start(time: &jiff::Zoned) -> String {
+pub(super) fn format_start(time: &jiff::ZonedDateTime) -> String {
     time.strftime("%Y%m%dT%H%M%S%.3f").to_string()
 }
 

@@ -149,7 +149,7 @@ fn row(run: &ListedRun, site: &Site<'_>) -> minijinja::Value {
         test.seed,
         test.bug.as_deref().unwrap_or_default(),
     );
-    context! { cells, anomaly => run.anomaly, size => megabytes(run.bytes), address => run_address(&place, site), place }
+    context! { cells, anomaly => &run.anomaly, size => megabytes(run.bytes), address => run_address(&place, site), place }
 }
 
 /// Returns the web page with two runs side by side and the differences of their configurations; without two
@@ -165,7 +165,7 @@ pub fn comparison(runs: &[ListedRun], site: &Site<'_>) -> String {
         let left_text = cell_text(&left[name]);
         let right_text = cell_text(&right[name]);
         if left_text != right_text && !UNCOMPARED_FIELDS.contains(&name.as_str()) {
-            settings.push((name, left_text, right_text));
+            settings.push((name.clone(), left_text, right_text));
         }
     }
 

@@ -158,7 +158,7 @@ mod tests {
                 "%Y-%m-%d %H:%M:%S%.3f %z CEST m=+0.25",
             ] {
                 let zone = TimeZone::fixed(if notation.contains("%z") { offset } else { Offset::UTC });
-                let text = moment.to_zoned(zone).strftime(notation).to_string();
+                let text = moment.to_zoned_datetime(zone).strftime(notation).to_string();
                 let read =
                     parse(&text).filter(|date| date.zone.is_none()).and_then(|date| times::parse(&date.iso));
                 assert_eq!(read, Some(moment.as_nanosecond()), "{text}");

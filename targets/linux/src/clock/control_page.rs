@@ -147,7 +147,7 @@ impl ControlPage {
         let mut bytes = [0; CLOCKS * LINE];
         memory::read(self.pid, self.address + table_offset(count), &mut bytes).map_err(&failed)?;
         let mut table = [ClockOffset::default(); CLOCKS];
-        for (line, bytes) in table.iter_mut().zip(bytes.chunks_exact(LINE)) {
+        for (line, bytes) in table.iter_mut().zip(bytes.as_chunks::<LINE>().0) {
             *line = parse_line(bytes);
         }
         Ok((count, table))

@@ -1,8 +1,8 @@
 //! The FUSE interface: passes each request of the kernel to the [`Volume`].
 //!
 //! The methods only translate arguments and replies. A sync that has to wait runs in its own thread, so that
-//! it does not block the few threads that serve requests. FUSE does not pass on sync(2) and syncfs(2), so
-//! these arrive as ioctls (`whole_syncs.rs`).
+//! it does not block the few threads that serve requests. Most kernels do not pass sync(2) and syncfs(2) on to
+//! FUSE, so these arrive as ioctls (`whole_syncs.rs`).
 
 use super::durability::{Event, SyncScope};
 use super::kernel;
@@ -13,10 +13,10 @@ use super::volume::{
 use super::whole_syncs::Control;
 use crate::xattr;
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
-    InitFlags, IoctlFlags, KernelConfig, LockOwner, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate,
-    ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyOpen, ReplyStatfs, ReplyWrite,
-    ReplyXattr, Request, TimeOrNow, WriteFlags,
+    Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
+    InitFlags, IoctlFlags, KernelConfig, LockOwner, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyOpen, ReplyStatfs,
+    ReplyWrite, ReplyXattr, Request, SecurityContext, SetAttr, TimeOrNow, WriteFlags, XattrFlags,
 };
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -187,8 +187,21 @@ fn supported(attribute: &OsStr) -> io::Result<()> {
     if is_supported { Ok(()) } else { Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP)) }
 }
 
-fn new_file_attributes(request: &Request, mode: u32) -> NewFileAttributes {
-    NewFileAttributes { uid: request.uid(), gid: request.gid(), mode }
+fn new_file_attributes(owner: Owner, mode: Mode) -> NewFileAttributes {
+    NewFileAttributes { uid: owner.uid, gid: owner.gid, mode: mode.bits().into() }
+}
+
+/// Returns a kind of file as the bits of a mode.
+fn type_bits(kind: FileType) -> u32 {
+    match kind {
+        FileType::NamedPipe => libc::S_IFIFO,
+        FileType::CharDevice => libc::S_IFCHR,
+        FileType::BlockDevice => libc::S_IFBLK,
+        FileType::Directory => libc::S_IFDIR,
+        FileType::RegularFile => libc::S_IFREG,
+        FileType::Symlink => libc::S_IFLNK,
+        FileType::Socket => libc::S_IFSOCK,
+    }
 }
 
 fn moment(time: TimeOrNow) -> SystemTime {
@@ -202,6 +215,8 @@ impl Filesystem for LossyFilesystem {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         // Otherwise the kernel asks for the capabilities of a file before every write. The mount is `nosuid`.
         let _older_kernel = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
+        // The parts of a large direct write must arrive in their order.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         Ok(())
     }
 
@@ -222,27 +237,18 @@ impl Filesystem for LossyFilesystem {
         &self,
         request: &Request,
         number: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        accessed: Option<TimeOrNow>,
-        written: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        new: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
+        _: bool,
         reply: ReplyAttr,
     ) {
         let changes = AttributeChanges {
-            mode,
-            uid,
-            gid,
-            size,
-            accessed: accessed.map(moment),
-            written: written.map(moment),
+            mode: new.mode.map(|mode| mode.bits().into()),
+            uid: new.uid,
+            gid: new.gid,
+            size: new.size,
+            accessed: new.atime.map(moment),
+            written: new.mtime.map(moment),
         };
         let found = answer!(self, request, self.volume.change(number.0, changes), reply);
         reply.attr(&CACHE_TIME, &converted(found));
@@ -258,18 +264,32 @@ impl Filesystem for LossyFilesystem {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        kind: FileType,
+        mode: Mode,
+        _: Mode,
         device: u32,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let new = new_file_attributes(request, mode);
-        let made = self.volume.make(parent.0, name, new, |path| kernel::make_node(path, mode, device));
+        let new = new_file_attributes(owner, mode);
+        let made =
+            self.volume.make(parent.0, name, new, |path| kernel::make_node(path, type_bits(kind), device));
         self.reply_entry(request, made, reply);
     }
 
-    fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
-        let new = new_file_attributes(request, mode);
+    fn mkdir(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        _: Mode,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        let new = new_file_attributes(owner, mode);
         let made = self.volume.make(parent.0, name, new, |path| fs::create_dir(path));
         self.reply_entry(request, made, reply);
     }
@@ -282,8 +302,17 @@ impl Filesystem for LossyFilesystem {
         self.reply_empty(request, self.volume.remove(parent.0, name), reply);
     }
 
-    fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
-        let new = new_file_attributes(request, 0o777);
+    fn symlink(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        let new = new_file_attributes(owner, Mode::from_bits_retain(0o777));
         let made = self.volume.make(parent.0, name, new, |path| symlink(target, path));
         self.reply_entry(request, made, reply);
     }
@@ -296,6 +325,7 @@ impl Filesystem for LossyFilesystem {
         new_parent: INodeNo,
         new_name: &OsStr,
         flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         let occupied = match flags.bits() {
@@ -312,7 +342,7 @@ impl Filesystem for LossyFilesystem {
         self.reply_entry(request, self.volume.link(number.0, parent.0, name), reply);
     }
 
-    fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
         answer!(self, request, self.volume.open(number.0, is_mappable(flags.0)), reply);
         reply.opened(FileHandle(0), FopenFlags::empty());
     }
@@ -322,12 +352,15 @@ impl Filesystem for LossyFilesystem {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
-        flags: i32,
+        mode: Mode,
+        _: Mode,
+        OpenFlags(flags): OpenFlags,
+        _: bool,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        let new = new_file_attributes(request, mode);
+        let new = new_file_attributes(owner, mode);
         let made = self.volume.make(parent.0, name, new, |path| kernel::make_node(path, libc::S_IFREG, 0));
         let made = match made {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && flags & libc::O_EXCL == 0 => {
@@ -441,13 +474,15 @@ impl Filesystem for LossyFilesystem {
         number: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: XattrFlags,
         _: u32,
+        _: bool,
         reply: ReplyEmpty,
     ) {
         answer!(self, request, supported(name), reply);
-        let set =
-            self.volume.extended_attributes(number.0, true, |path| xattr::set(path, name, value, flags));
+        let set = self
+            .volume
+            .extended_attributes(number.0, true, |path| xattr::set(path, name, value, flags.bits()));
         self.reply_empty(request, set, reply);
     }
 
@@ -478,16 +513,16 @@ impl Filesystem for LossyFilesystem {
         _: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
-        let zeroes = match mode & !libc::FALLOC_FL_KEEP_SIZE {
+        let zeroes = match mode.bits() & !libc::FALLOC_FL_KEEP_SIZE {
             0 => false,
             libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_ZERO_RANGE => true,
             _ => return reply.error(Errno::EOPNOTSUPP),
         };
         let range = offset..offset.saturating_add(length);
-        let extends = mode & libc::FALLOC_FL_KEEP_SIZE == 0;
+        let extends = !mode.contains(FallocateFlags::FALLOC_FL_KEEP_SIZE);
         self.reply_empty(request, self.volume.allocate(number.0, range, zeroes, extends), reply);
     }
 

@@ -222,18 +222,17 @@ impl LossyDisk {
             return Ok(());
         }
         match self.unmount_with_retry() {
-            Ok(()) => return self.session.take().map_or(Ok(()), ended),
+            Ok(()) => {}
             Err(error) if error.raw_os_error() == Some(libc::EBUSY) => {
                 kernel::unmount(&self.at, Unmount::Lazy)?;
             }
             // An ordinary user needs fusermount3, which fuser calls when the session is dropped.
-            Err(error) if error.raw_os_error() == Some(libc::EPERM) => {}
+            Err(error) if error.raw_os_error() == Some(libc::EPERM) => self.session = None,
             // It was unmounted by another process.
             Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {}
             Err(error) => return Err(error),
         }
-        self.session = None;
-        Ok(())
+        self.session.take().map_or(Ok(()), ended)
     }
 
     /// Retries, because a process that was just forked or killed may hold files open for a moment.
@@ -253,19 +252,9 @@ impl LossyDisk {
 /// Waits until the file system gets no more requests. Processes in a copy of this mount namespace may still
 /// use it; this does not wait for them.
 fn ended(session: BackgroundSession) -> io::Result<()> {
-    let deadline = Instant::now() + UNMOUNT_TIMEOUT;
-    while !session.guard.is_finished() {
-        if Instant::now() >= deadline {
-            return Ok(());
-        }
-        thread::sleep(Duration::from_millis(1));
-    }
-    match session.join() {
-        // A thread that is reading a request at the moment of the unmount gets this error instead of the
-        // usual ENODEV.
-        Err(error) if error.raw_os_error() == Some(libc::ECONNABORTED) => Ok(()),
-        other => other,
-    }
+    let (sender, result) = mpsc::channel();
+    thread::Builder::new().name("unmount".to_owned()).spawn(move || sender.send(session.join()))?;
+    result.recv_timeout(UNMOUNT_TIMEOUT).unwrap_or(Ok(()))
 }
 
 impl Drop for LossyDisk {

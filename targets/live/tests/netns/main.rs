@@ -55,13 +55,13 @@ fn run_as_ordinary_user(test: &str) {
     let place = TempDir::new().unwrap();
     let copy = |from: &Path, directory: &str| {
         let directory = place.path().join(directory);
-        fs::create_dir(&directory).unwrap();
+        fs::create_dir_all(&directory).unwrap();
         let to = directory.join(from.file_name().unwrap_or(OsStr::new("program")));
         fs::copy(from, &to).unwrap();
         to
     };
     copy(&toy::toy(), "examples");
-    let program = copy(&std::env::current_exe().unwrap(), "deps");
+    let program = copy(&std::env::current_exe().unwrap(), "build/live/copy/out");
     std::os::unix::fs::chown(place.path(), Some(NOBODY), Some(NOBODY)).unwrap();
     let mut command = Command::new(program);
     command.args(["--ignored", "--exact", test]).uid(NOBODY).gid(NOBODY).current_dir("/");

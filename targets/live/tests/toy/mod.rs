@@ -118,12 +118,9 @@ pub struct Bench<C> {
     process: u32,
 }
 
-/// Returns the path of the toy's executable, which is next to the directory of this test.
+/// Returns the path of the toy's executable.
 pub fn toy() -> PathBuf {
-    let here = std::env::current_exe().unwrap();
-    let toy = here.parent().and_then(Path::parent).unwrap().join("examples/toy");
-    assert!(toy.exists(), "{} is missing: run `cargo test -p tribunal-live`, which builds it", toy.display());
-    toy
+    tiers::example("toy")
 }
 
 impl<G: Platform> Bench<LiveCluster<G>> {

@@ -116,7 +116,9 @@ impl Resp {
             Resp::Integer(number) => (*number).into(),
             Resp::Nil => serde_json::Value::Null,
             Resp::List(all) => all.iter().map(Resp::json).collect(),
-            Resp::Map(all) => all.chunks_exact(2).map(|pair| (pair[0].json_key(), pair[1].json())).collect(),
+            Resp::Map(all) => {
+                all.as_chunks().0.iter().map(|[key, value]| (key.json_key(), value.json())).collect()
+            }
         }
     }
 

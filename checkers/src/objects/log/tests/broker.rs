@@ -197,7 +197,7 @@ impl Broker<'_> {
             self.logs.insert((key, offset + 2), (value, State::Pending(worker)));
         }
         let reported = if self.has(Bug::ReportsOldOffset) { offset - 2 } else { offset };
-        MopResult::Offset(Some(reported).filter(|_| self.rng.coin(0.8)))
+        MopResult::Offset(self.rng.coin(0.8).then_some(reported))
     }
 
     fn poll(&mut self, positions: &mut Positions, most: usize) -> MopResult {

@@ -5,6 +5,7 @@ use super::matrix::{self, Summary};
 use super::{axis, plots, table};
 use crate::compare::scenario::{NO_FAULT, RANDOM};
 use crate::compare::{Cell, Comparison, Row, SystemMeasurement};
+use minijinja::value::Serde;
 use minijinja::{Value, context};
 use runner::check::promises::Promises;
 use runner::report::{markup, promises, results};
@@ -46,13 +47,13 @@ pub fn html(comparison: &Comparison, promised: &Promises, csv: &str) -> String {
         plots_by_axis,
         verdict => crate::verdict_line(promised),
         promises => Value::from_safe_string(promises::table(promised)),
-        conditions => comparison.conditions,
-        notes => comparison.notes,
+        conditions => &comparison.conditions,
+        notes => &comparison.notes,
         options => quote_for_shell(&options),
         legend => matrix::legend(comparison),
         columns,
         rows,
-        costs => matrix::costs(comparison),
+        costs => Serde(matrix::costs(comparison)),
         costs_are_calm => matrix::row_of_costs(comparison).is_some_and(|row| row.name == NO_FAULT),
     };
     markup::page(&title, include_str!("page.html"), values)
@@ -64,8 +65,8 @@ fn values_of_column(index: usize, measured: &SystemMeasurement, comparison: &Com
         system,
         // The space of zero width lets a narrow column break before a value, and not within it.
         variant => variant.replace(',', ", ").replace('=', "=\u{200b}"),
-        name => measured.system,
-        level => measured.level,
+        name => &measured.system,
+        level => &measured.level,
         differences => comparison.differences.get(index),
         colour => chart::colour(index),
     }
@@ -78,9 +79,9 @@ fn values_of_row(row: &Row, plots: Vec<String>) -> Value {
         _ => None,
     };
     context! {
-        name => row.name,
-        title => row.title,
-        about => row.about,
+        name => &row.name,
+        title => &row.title,
+        about => &row.about,
         lasting,
         cells => row.cells.iter().map(values_of_cell).collect::<Vec<_>>(),
         plots => plots.into_iter().map(Value::from_safe_string).collect::<Vec<_>>(),
@@ -92,9 +93,9 @@ fn values_of_row(row: &Row, plots: Vec<String>) -> Value {
 fn values_of_cell(cell: &Cell) -> Value {
     context! {
         page => cell.run.as_ref().map(|run| markup::address(&format!("{run}/{}", results::PAGE))),
-        summary => Summary::of(cell),
-        system => cell.measured.system,
-        command => cell.command,
+        summary => Serde(Summary::of(cell)),
+        system => &cell.measured.system,
+        command => &cell.command,
         why => cell.untested.as_ref().unwrap_or(&cell.measured.verdict),
     }
 }

@@ -80,9 +80,10 @@ fn search() -> Option<PathBuf> {
         return Some(named.into());
     }
 
-    // Cargo puts tests into `deps`, one level below the programs.
+    // Beside the programs, Cargo puts tests into `build/PACKAGE/HASH/out`, and examples into `examples`.
+    let is_of_cargo = |folder: &&Path| folder.ends_with("build") || folder.ends_with("examples");
     if let Ok(test) = this_executable()
-        && let Some(built) = test.parent().and_then(Path::parent)
+        && let Some(built) = test.ancestors().take(5).find(is_of_cargo).and_then(Path::parent)
         && built.join("tribunal").is_file()
     {
         return Some(built.join("tribunal"));

@@ -240,7 +240,7 @@ fn partitions_last_about_as_long_as_a_timeout_that_the_definition_names() {
     };
 
     let steps = planned(r#"["200ms"]"#).unwrap().plan.0;
-    let lasting = Vec::from_iter(steps.chunks_exact(2).map(|pair| pair[1].at.since(pair[0].at)));
+    let lasting = Vec::from_iter(steps.as_chunks::<2>().0.iter().map(|pair| pair[1].at.since(pair[0].at)));
     let around = Duration::from_millis(160)..=Duration::from_millis(260);
     assert!(lasting.len() > 5 && lasting.iter().all(|time| around.contains(time)), "{lasting:?}");
 

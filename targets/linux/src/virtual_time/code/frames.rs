@@ -99,8 +99,8 @@ impl Frames {
         let row = entry.unwind_info_for_address(&table, &self.bases, &mut context, address).ok()?;
         match *row.cfa() {
             CfaRule::RegisterAndOffset { register: register @ (X86_64::RSP | X86_64::RBP), offset } => {
-                saved_at(row.register(X86_64::RA))?;
-                let saved_base = saved_at(row.register(X86_64::RBP));
+                row.register(X86_64::RA).and_then(saved_at)?;
+                let saved_base = row.register(X86_64::RBP).and_then(saved_at);
                 Some(Rule { is_from_base: register == X86_64::RBP, offset, saved_base })
             }
             _ => None,

@@ -47,7 +47,10 @@ fn demangle_cpp(symbol: &str) -> Option<String> {
     if !mangled.starts_with("_Z") {
         return None;
     }
-    Symbol::new(mangled).ok()?.demangle(&DemangleOptions::new().no_params().no_return_type()).ok()
+    Symbol::new(mangled)
+        .ok()?
+        .demangle_with_options(&DemangleOptions::new().no_params().no_return_type())
+        .ok()
 }
 
 /// Names a function of C, C++ or Rust.

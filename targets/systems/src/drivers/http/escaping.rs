@@ -5,7 +5,7 @@
 //! first rendered with the character [`EDGE`] around each value. Then each marked value is escaped according
 //! to the text around it.
 
-use crate::variables::RESERVED_IN_URLS;
+use crate::variables::{RESERVED_IN_URLS, write_value};
 use minijinja::{Environment, Error, Output, State, Value};
 use percent_encoding::{AsciiSet, utf8_percent_encode};
 
@@ -30,10 +30,10 @@ const EDGE: char = '\u{fdd0}';
 /// Makes the environment mark the values in what it renders, except those that a filter has escaped or called
 /// `safe`.
 pub fn mark_values(environment: &mut Environment<'_>) {
-    environment.set_formatter(|output: &mut Output, state: &State, value: &Value| -> Result<(), Error> {
+    environment.set_formatter(|output: &mut Output, state: &mut State, value: &Value| -> Result<(), Error> {
         let edge = if value.is_safe() { String::new() } else { EDGE.to_string() };
         output.write_str(&edge)?;
-        minijinja::escape_formatter(output, state, value)?;
+        write_value(output, state, value)?;
         Ok(output.write_str(&edge)?)
     });
 }

@@ -7,6 +7,7 @@ use crate::{json_lines, typed};
 use history::{Call, CallId, Mop, Value};
 use hyper::Uri;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use minijinja::value::Serde;
 use minijinja::{Environment, context};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
@@ -120,7 +121,7 @@ fn environment() -> Environment<'static> {
 
 fn variables_of(response: &Response) -> minijinja::Value {
     let Response { status, headers, text, json, .. } = response;
-    context! { status, headers, body => text, json }
+    context! { status, headers, body => text, json => Serde(json) }
 }
 
 impl<'a> TemplateValues<'a> {
@@ -170,7 +171,7 @@ impl<'a> TemplateValues<'a> {
         let TemplateValues { key, value, expected, arguments, .. } = self;
         let value = arguments.clone().unwrap_or_else(|| (*value).into());
         let environment = environment();
-        let values = context! { key, value, expected, ..variables_of(response) };
+        let values = context! { key, value => Serde(value), expected, ..variables_of(response) };
         let result =
             environment.compile_expression(&condition.expression).and_then(|compiled| compiled.eval(values));
         result.is_ok_and(|result| result.is_true())
@@ -186,7 +187,7 @@ impl<'a> TemplateValues<'a> {
             let mut variables = arguments.as_object().cloned().unwrap_or_default();
             variables.entry("client").or_insert(json!(client));
             variables.entry("request").or_insert(json!(request));
-            let variables = minijinja::Value::from_serialize(variables);
+            let variables = minijinja::Value::from(Serde(variables));
             let values = context! { password, arguments => arguments.to_string(), ..variables };
             return environment().render_str(template, values).map_err(|error| {
                 format!("{template:?}: {error}; variables are the arguments of the operation, and `arguments`, their JSON")
@@ -195,7 +196,8 @@ impl<'a> TemplateValues<'a> {
         if let Some(mops) = &self.mops {
             let writes: Vec<Json> = mops.iter().filter_map(write_as_json).collect();
             let mops: Vec<Json> = mops.iter().filter_map(json_lines::mop).collect();
-            let values = context! { mops, writes, value, client, request, password };
+            let values =
+                context! { mops => Serde(mops), writes => Serde(writes), value, client, request, password };
             return environment().render_str(template, values).map_err(|error| {
                 format!("{template:?}: {error}; variables are mops, writes, value, client and request")
             });
