@@ -71,6 +71,8 @@ pub struct ExtraInput {
     pub logs: Vec<(NodeId, Option<String>)>,
     /// The regular expression that no line of these logs may match; [`PATTERN`] if none is given.
     pub pattern: Option<String>,
+    /// Whether the format of the history cannot record faults. For the model `atomicity`.
+    pub lacks_faults: bool,
 }
 
 /// The default regular expression of the model `log-pattern`. It matches messages that programs print on
@@ -254,7 +256,8 @@ pub static MODELS: &[ModelInfo] = &[
         levels: || vec!["atomic", "nonblocking"],
         checker: MakeChecker::ExtraInput(|level, beside| {
             let nonblocking = level == "nonblocking";
-            Ok(Box::new(Atomicity { records: beside.records, nonblocking, ..Atomicity::default() }))
+            let ExtraInput { records, lacks_faults, .. } = beside;
+            Ok(Box::new(Atomicity { records, nonblocking, lacks_faults, may_abort: false }))
         }),
         ..timed("atomicity", "transactions that commit everywhere or nowhere, from --records", placeholder)
     },

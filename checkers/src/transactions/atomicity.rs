@@ -53,6 +53,8 @@ pub struct Atomicity {
     /// Whether a transaction may abort without a reason, against AC4. That suits a network that delays
     /// messages beyond the timeouts without any fault.
     pub may_abort: bool,
+    /// Whether the history leaves out the faults of its run, so that an abort may have had an unknown reason.
+    pub lacks_faults: bool,
 }
 
 /// How long the effects of a fault may outlast its repair: nodes start, elect a leader, retry lost requests
@@ -70,6 +72,9 @@ const NAME: &str = "atomicity";
 
 /// How a summary begins if all that the report lacks is evidence against blocking.
 pub const BLOCKING_NOT_TESTED: &str = "blocking is not tested";
+
+const UNRECORDED_FAULTS: &str = "a transaction aborted although all voted yes, and this format does not say whether \
+                                 a fault was the reason (AC4); check the history.jsonl of the run";
 
 impl Checker for Atomicity {
     fn name(&self) -> &'static str {
@@ -103,6 +108,9 @@ impl Checker for Atomicity {
                 "{} votes have no record of a decision, and their keys were not written again",
                 open_votes.count
             )));
+        }
+        if self.lacks_faults && anomalies.extract_if(.., |anomaly| anomaly.name == "AC4").count() > 0 {
+            unknown_reason.get_or_insert(UNRECORDED_FAULTS.to_owned());
         }
         if self.nonblocking {
             match blocking::check(&logs, &keys) {

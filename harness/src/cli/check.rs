@@ -344,7 +344,7 @@ fn request(args: &CheckArgs, mapping: &Mapping) -> Result<CheckRequest, Failure>
         expect: args.expect.clone(),
         options: Options { initial: args.initial, nil_is_unknown: args.nil_is_unknown },
         mapping: mapping.clone(),
-        extra_input: ExtraInput { records, logs: Vec::new(), pattern: args.pattern.clone() },
+        extra_input: ExtraInput { records, pattern: args.pattern.clone(), ..ExtraInput::default() },
         time,
         bytes,
     })

@@ -44,6 +44,10 @@ macro_rules! fact {
 }
 
 impl Evidence {
+    /// The text of [`Evidence::of_unseen_syncs`].
+    const UNSEEN_SYNCS: &str = "calls of sync() and syncfs() did not reach the disk, so data that only they made durable was lost; \
+                                node.log has the cause";
+
     /// Creates the evidence of one observation without values.
     pub fn of(name: &'static str, text: String) -> Evidence {
         Evidence { facts: vec![Fact { name, values: BTreeMap::new() }], text }
@@ -52,6 +56,11 @@ impl Evidence {
     /// Creates a remark that only people read, such as why one of the nodes was left out.
     pub fn note(text: String) -> Evidence {
         Evidence::of("note", text.clone()).with("text", &text)
+    }
+
+    /// Creates the remark of a power cut on a node whose calls of sync(2) and syncfs(2) were not intercepted.
+    pub fn of_unseen_syncs() -> Evidence {
+        Evidence::note(Evidence::UNSEEN_SYNCS.to_owned())
     }
 
     /// Adds a value to each fact.
@@ -92,6 +101,11 @@ impl Evidence {
     /// Returns whether it is that of a torn power cut, which has kept some of the unsynced changes.
     pub fn has_kept_data(&self) -> bool {
         self.text.contains(" reached the disk")
+    }
+
+    /// Returns whether it is that of a power cut that may have discarded data that the node had synced.
+    pub fn has_unseen_syncs(&self) -> bool {
+        self.text.contains(Evidence::UNSEEN_SYNCS)
     }
 
     /// Returns whether it is that of a power cut that has lost nothing, but only by luck.

@@ -375,9 +375,7 @@ impl<G: Platform> LiveCluster<G> {
     fn remarks(&self) -> Vec<String> {
         let Some(Running { injector, .. }) = &self.running else { return Vec::new() };
         let has_disk_faults = self.options.lossy_disks || injector.data_corruption.was_attempted();
-        let mut remarks = self.system.report_outside_files(has_disk_faults, &self.directory);
-        remarks.extend(injector.lossy_disks.caveat());
-        remarks
+        self.system.report_outside_files(has_disk_faults, &self.directory)
     }
 }
 

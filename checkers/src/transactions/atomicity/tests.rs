@@ -216,3 +216,14 @@ fn records_that_do_not_fit_the_clients_or_name_no_participants_allow_no_verdict(
         assert!(report.verdict == verdict && report.summary.contains(summary), "{log}: {report:?}");
     }
 }
+
+#[test]
+fn an_abort_is_undecided_if_the_history_cannot_have_faults_but_disagreement_is_a_violation() {
+    for (log, verdict) in [
+        ("1:began(2) 2:yes 1:abort 2:abort", Verdict::Unknown),
+        ("1:began(2) 2:yes 1:commit 2:abort", Verdict::Invalid),
+    ] {
+        let checker = Atomicity { records: records(log), lacks_faults: true, ..Atomicity::default() };
+        assert_eq!(checker.report(&script("A txn w1=7 !")).verdict, verdict, "{log}");
+    }
+}

@@ -438,5 +438,6 @@ fn checker(
     format: Format,
     request: &CheckRequest,
 ) -> Result<Box<dyn Checker>, String> {
-    catalog::lookup(model)?.checker_with(expect, format.has_time(), request.extra_input.clone())
+    let extra_input = ExtraInput { lacks_faults: format != Format::Jsonl, ..request.extra_input.clone() };
+    catalog::lookup(model)?.checker_with(expect, format.has_time(), extra_input)
 }

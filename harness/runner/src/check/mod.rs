@@ -21,3 +21,4 @@ pub mod stalls;
 pub mod statistics;
 mod statuses;
 pub mod tally;
+mod unseen_syncs;

@@ -43,8 +43,6 @@ struct Mounted {
     rng: Rng,
     /// The first failure of a disk itself.
     failure: Option<HarnessError>,
-    /// Whether a node has lost data that it may have synced unnoticed.
-    may_have_missed_syncs: bool,
     /// When the first start has ended, if power cuts are to name its files.
     started: Option<Instant>,
 }
@@ -61,7 +59,6 @@ impl LossyDisks {
                 repaired: BTreeSet::new(),
                 rng,
                 failure: None,
-                may_have_missed_syncs: false,
                 started: None,
             }),
         }
@@ -129,11 +126,6 @@ impl LossyDisks {
         self.mounted.lock().failure.clone()
     }
 
-    /// Returns a remark if a limitation of the lossy disks may have made the verdict wrong.
-    pub fn caveat(&self) -> Option<String> {
-        self.mounted.lock().may_have_missed_syncs.then(|| UNSEEN_SYNCS.to_owned())
-    }
-
     /// Whether a node has a lossy disk, which power cuts and disk faults need.
     pub fn has(&self, node: NodeId) -> bool {
         self.mounted.lock().lossy.contains(&node)
@@ -166,8 +158,7 @@ impl LossyDisks {
         let seen = cut.evidence(torn);
         let has_lost = cut.losses.files + cut.losses.names > 0;
         if has_lost && may_sync_all && !cut.sees_syncs {
-            self.mounted.lock().may_have_missed_syncs = true;
-            return Ok((seen.and("; ", Evidence::note(UNSEEN_SYNCS.to_owned())), cut));
+            return Ok((seen.and("; ", Evidence::of_unseen_syncs()), cut));
         }
         Ok((seen, cut))
     }
@@ -222,10 +213,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The advice if a disk itself has failed.
 const DISK_FAILURE_ADVICE: &str = "this is a failure of Tribunal, not of the system: free space where the nodes store their data, or \
                            raise the limit of open files (`ulimit -Hn`)";
-
-/// The remark for a node whose calls of sync(2) and syncfs(2) cannot be intercepted.
-const UNSEEN_SYNCS: &str = "calls of sync() and syncfs() did not reach the disk, so data that only they made durable was lost; \
-                            node.log has the cause";
 
 /// Watches the lossy disks until one has failed itself. The request that met the failure is not answered
 /// meanwhile.

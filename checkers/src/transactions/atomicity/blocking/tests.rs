@@ -105,7 +105,8 @@ impl Run {
         }
 
         events.sort_by_key(|(millis, _)| *millis);
-        Atomicity { records, nonblocking: true, may_abort: true }.report(&at_millis(events))
+        Atomicity { records, nonblocking: true, may_abort: true, lacks_faults: false }
+            .report(&at_millis(events))
     }
 
     /// Returns the nodes with which the participant can work from the middle of a second to the middle of the

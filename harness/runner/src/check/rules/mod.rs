@@ -265,6 +265,7 @@ pub fn analysis(
         checkers::blame_old_data(&mut anomaly.story);
     }
     super::panic_places::add(&mut reports, &run.path, history);
+    super::unseen_syncs::withhold_blame(&mut reports, history);
     // Wrong data says more about a bug than the stall that may follow it, so its anomaly comes first.
     reports.sort_by_key(|report| report.checker == stalls::NAME);
     reports.extend(few_successes(test, history));
