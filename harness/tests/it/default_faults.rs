@@ -76,6 +76,10 @@ fn a_write_that_is_stored_a_millisecond_after_its_answer_is_lost_in_each_kind_of
     project.expect(1, &format!("{TEST} --time-limit 3s --workload api"));
     let summary = project.reports()["own-model"]["summary"].to_string();
     assert!(summary.contains("lost after acknowledgement"), "{summary}");
+
+    project.run("shrink store/latest").assert_out(1, &["lost after acknowledgement", "1 fault"]);
+    project.shell("cp store/latest/bug.tribunal .");
+    project.expect(1, "replay bug.tribunal --trust");
 }
 
 #[test]

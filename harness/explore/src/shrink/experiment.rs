@@ -59,6 +59,9 @@ pub fn of(whole: &Candidate, spec: &TestSpec, anomaly: &Anomaly, history: &Histo
         .map(|entry| Time::ZERO + entry.time.since(begin))
         .collect();
     if let (Some(&first), Some(&last)) = (fault_times.first(), fault_times.last()) {
+        // A fault that has waited for an event, such as the last writes, has its step before that event.
+        let waiting = part.faults.iter().rfind(|step| step.at <= first).filter(|step| step.when.is_some());
+        let first = waiting.map_or(first, |step| step.at);
         part.faults.retain(|step| (first..=last).contains(&step.at));
         for step in &mut part.faults {
             step.at = Time::ZERO + part.time + step.at.since(first);

@@ -1,6 +1,6 @@
 //! The options of nodes on other hosts.
 
-use crate::backends::interface::secret::{self, HIDDEN};
+use crate::backends::interface::secret::HIDDEN;
 use serde::{Deserialize, Serialize, Serializer};
 use std::fmt::{self, Debug, Formatter};
 use std::path::PathBuf;
@@ -84,6 +84,7 @@ impl Serialize for Secret {
 ///
 /// # Errors
 /// If the value is the placeholder, and the variable is not set.
+#[cfg(feature = "ssh")]
 pub fn ssh_password(text: &str) -> Result<String, String> {
-    secret::reveal(text, SSH_PASSWORD_VARIABLE)
+    crate::backends::interface::secret::reveal(text, SSH_PASSWORD_VARIABLE)
 }
