@@ -1,8 +1,8 @@
 //! The FUSE interface: passes each request of the kernel to the [`Volume`].
 //!
 //! The methods only translate arguments and replies. A sync that has to wait runs in its own thread, so that
-//! it does not block the few threads that serve requests. Most kernels do not pass sync(2) and syncfs(2) on to
-//! FUSE, so these arrive as ioctls (`whole_syncs.rs`).
+//! it does not block the few threads that serve requests. Most kernels do not pass sync(2) and syncfs(2)
+//! on to FUSE, so these arrive as ioctls (`whole_syncs.rs`).
 
 use super::durability::{Event, SyncScope};
 use super::kernel;
