@@ -84,6 +84,15 @@ fn a_write_that_is_stored_a_millisecond_after_its_answer_is_lost_in_each_kind_of
 
 #[test]
 #[ignore = "real: needs ptrace, namespaces and Python"]
+fn an_anomaly_of_an_api_is_shrunk_if_only_a_later_fault_causes_it() {
+    let project = store("'kill', 'pause'");
+    project.write("sabotage", "forgets");
+    project.expect(1, &format!("{TEST} --time-limit 2s --workload api"));
+    project.run("shrink store/latest").assert_out(1, &["changed at rest", "1 fault", "kill 1 installed"]);
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
 fn an_api_gets_all_listed_faults_and_needs_its_syncs() {
     let project = store("'kill', 'crash', 'pause'");
     let test =

@@ -61,6 +61,9 @@ pub async fn run(
         return Err("the given operations have no experiment of this workload".to_owned());
     }
 
+    // The few spaces are all filled before the first fault, and any later one may be what changes them.
+    session.compares_after_each_fault = true;
+
     let login: BTreeMap<_, _> = requests
         .iter()
         .filter(|request| request.role == Role::Login)

@@ -90,6 +90,8 @@ pub struct Session {
     pub headers: BTreeMap<String, String>,
     /// The names of the anomalies so far.
     pub found: BTreeSet<String>,
+    /// Whether a space at rest is compared after each fault, and not only after the first that it meets.
+    pub compares_after_each_fault: bool,
     tasks: VecDeque<Task>,
     kept: Vec<KeptSpace>,
     /// What the names of all spaces begin with.
@@ -176,6 +178,7 @@ impl Session {
             logged_out: BTreeSet::new(),
             headers: BTreeMap::new(),
             found: BTreeSet::new(),
+            compares_after_each_fault: false,
             tasks: VecDeque::new(),
             kept: Vec::new(),
             // With one more letter, the name of a space can end a UUID.
@@ -686,7 +689,8 @@ impl Session {
     /// Returns whether the space of a task is at rest, and must be compared again after the next fault.
     fn awaits_fault(&self, task: &Task) -> bool {
         let Some(space) = self.evidence.spaces.get(&task.space) else { return false };
-        task.trial.pair.is_empty() && rest::awaits_fault(&self.evidence, space)
+        let awaits_later_fault = self.compares_after_each_fault && !space.is_spoiled;
+        task.trial.pair.is_empty() && (awaits_later_fault || rest::awaits_fault(&self.evidence, space))
     }
 
     /// Waits until all assessments so far are over, or for the next fault.
