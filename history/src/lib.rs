@@ -32,7 +32,7 @@ pub use link_effects::MessageFate;
 pub use model::call::{Call, CallKind, Mop};
 pub use model::call_name::CallName;
 pub use model::custom_call::{CustomCall, JsonText};
-pub use model::event::{Event, InvariantViolation, LAST_LOG_LINE, Phase, Stamp, TimedEvent};
+pub use model::event::{Event, InvariantViolation, LAST_LOG_LINE, Phase, Stamp, StepNote, TimedEvent};
 pub use model::evidence::{Evidence, FIRST_START_LOSSES, Fact, Injection};
 pub use model::fault::{DiskFault, Fault, FileCorruption, LinkFault, Pressure, Unsynced};
 pub use model::fault_kind::FaultKind;

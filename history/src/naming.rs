@@ -7,6 +7,7 @@
 
 use crate::{Key, NodeId, ProcessId, Value};
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -27,17 +28,18 @@ pub trait DisplayNames: Send + Sync {
     }
 }
 
-/// Adds the names of nodes to the names that were in use before.
-struct NodeNames {
+/// Adds the names of nodes and keys to the names that were in use before.
+struct AddedNames {
     /// The names of nodes, in the order of their numbers.
     nodes: Vec<String>,
-    /// The names of keys, values, processes and events.
+    keys: BTreeMap<Key, String>,
+    /// The names of other keys, and of values, processes and events.
     others: Option<Arc<dyn DisplayNames>>,
 }
 
-impl DisplayNames for NodeNames {
+impl DisplayNames for AddedNames {
     fn key(&self, key: Key) -> Option<&str> {
-        self.others.as_ref()?.key(key)
+        self.keys.get(&key).map(String::as_str).or_else(|| self.others.as_ref()?.key(key))
     }
 
     fn value(&self, value: Value) -> Option<&str> {
@@ -60,10 +62,15 @@ impl DisplayNames for NodeNames {
 /// Runs `work` and returns its result. Meanwhile nodes are displayed on this thread by `names`, which begin
 /// with the name of `n1`.
 pub fn with_nodes<R>(names: &[String], work: impl FnOnce() -> R) -> R {
-    if names.is_empty() {
+    with_nodes_and_keys(names, &BTreeMap::new(), work)
+}
+
+/// Like [`with_nodes`], and also displays some keys by names.
+pub fn with_nodes_and_keys<R>(nodes: &[String], keys: &BTreeMap<Key, String>, work: impl FnOnce() -> R) -> R {
+    if nodes.is_empty() && keys.is_empty() {
         return work();
     }
-    within(Some(Arc::new(NodeNames { nodes: names.to_vec(), others: current() })), work)
+    within(Some(Arc::new(AddedNames { nodes: nodes.to_vec(), keys: keys.clone(), others: current() })), work)
 }
 
 thread_local! {

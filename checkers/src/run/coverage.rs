@@ -119,6 +119,7 @@ impl Summary {
                 | Event::Complete { .. }
                 | Event::Noticed { .. }
                 | Event::Violated(_)
+                | Event::Step(_)
                 | Event::LeftOut => {}
             }
         }

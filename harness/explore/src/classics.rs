@@ -10,7 +10,6 @@ use runner::check::promises::{Promises, Standing};
 use runner::check::scenario::NOT_TESTED;
 use runner::report::junit::{self, Case, Outcome, Suite};
 use runner::report::promises;
-use runner::spec::scenario::Scenario;
 use runner::spec::scenario::classics::{self, Classic};
 use runner::spec::{TestSpec, command, passwords, setup};
 use runner::store::run_directory::create_numbered;
@@ -175,12 +174,10 @@ impl Classics {
                     return Ok(ScenarioResult { status: Status::Passed, reason: None, limit, ..result });
                 }
                 Some(Verdict::Invalid) => {
-                    let likely_mistake =
-                        Scenario::parse(classic.text).ok().and_then(|parsed| parsed.likely_mistake);
                     return Ok(ScenarioResult {
                         status: Status::Failed,
                         reason: ended.reason,
-                        likely_mistake,
+                        likely_mistake: ended.signs.likely_mistake,
                         ..result
                     });
                 }

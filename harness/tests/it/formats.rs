@@ -63,7 +63,7 @@ fn names(event: &Event) -> Vec<&'static str> {
         }],
         Event::Died { .. } => vec!["died"],
         Event::Violated(_) => vec!["violated"],
-        Event::LeftOut => Vec::new(),
+        Event::Step(_) | Event::LeftOut => Vec::new(),
     }
 }
 

@@ -63,6 +63,8 @@ pub enum Event {
     },
     /// The simulator found that a protocol violated its own invariant.
     Violated(Box<InvariantViolation>),
+    /// A step of a scenario has done or seen something other than a call or a fault. No checker reads it.
+    Step(Box<StepNote>),
     /// Replaces each event of an operation that a checker does not get, so that all others keep their
     /// indexes. No file has it.
     #[serde(skip_deserializing)]
@@ -77,6 +79,18 @@ impl Event {
         let moment = trigger.reported_as().map_or(trigger, Trigger::Message);
         Event::Noticed { moment: Box::new(moment), node }
     }
+}
+
+/// What a step of a scenario has done or seen.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StepNote {
+    /// The line of the step, from 1.
+    pub line: usize,
+    /// The node, if the note is about one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<NodeId>,
+    /// A command, the beginning of its answer, or the state that was seen.
+    pub text: String,
 }
 
 /// The timestamps of a transaction, as the system reported them. Only their order matters, not their unit.
@@ -157,6 +171,10 @@ impl fmt::Display for Event {
             Event::Injected { fault, result } => write!(f, "{fault} — {result}"),
             Event::Died { node, how } => write!(f, "{node} exited unexpectedly: {how}"),
             Event::Violated(violation) => write!(f, "{} violated: {}", violation.property, violation.story),
+            Event::Step(note) => match note.node {
+                Some(node) => write!(f, "line {}: {node} {}", note.line, note.text),
+                None => write!(f, "line {}: {}", note.line, note.text),
+            },
             Event::LeftOut => f.write_str("left out"),
         }
     }

@@ -5,7 +5,7 @@
 //! faults with [`Cluster::inject`], which both return at once, and receives their results from
 //! [`Cluster::next`]. Methods with a default body are optional features.
 
-use crate::{Abilities, HarnessError};
+use crate::{Abilities, Command, Ending, Execution, HarnessError, StartChange};
 use history::{
     Call, Fault, Injection, InvariantViolation, MessageKind, NodeId, Outcome, ProcessId, Rng, ServiceTraffic,
     Time,
@@ -14,6 +14,9 @@ use parking_lot::Mutex;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+/// Why a cluster of built-in protocols cannot do something.
+const NEEDS_DEFINITION: &str = "that needs a system with a definition";
 
 /// A cluster under test. Between `start` and `stop`, time passes only inside [`Cluster::next`]. The outcomes
 /// of calls and the results of faults arrive there, each as a [`ClusterEvent`].
@@ -83,6 +86,27 @@ pub trait Cluster {
     /// If the harness itself fails. A fault that did not take effect is [`Injection::Skipped`] or
     /// [`Injection::Doubtful`].
     fn inject(&mut self, fault: Fault) -> Result<(), HarnessError>;
+
+    /// Begins a command of the user, and returns at once. [`ClusterEvent::CommandEnded`] follows its end.
+    fn execute(&mut self, _command: Command) -> Execution {
+        Execution::ended(Ending::Impossible(NEEDS_DEFINITION.to_owned()), String::new())
+    }
+
+    /// Fills in the variables of a node, such as `{{ ip }}`.
+    ///
+    /// # Errors
+    /// If the text has an unknown variable.
+    fn render(&self, _node: NodeId, _template: &str) -> Result<String, String> {
+        Err(NEEDS_DEFINITION.to_owned())
+    }
+
+    /// Changes how a stopped node is started from now on.
+    ///
+    /// # Errors
+    /// If that is not possible: why.
+    fn change_start(&mut self, _node: NodeId, _change: &StartChange) -> Result<(), String> {
+        Err(NEEDS_DEFINITION.to_owned())
+    }
 
     /// Lets time pass until an event arrives, and returns the event; `None` if `until` is reached first.
     /// Events that have already arrived are returned at once.
@@ -175,6 +199,8 @@ pub struct ClusterView {
     /// Nodes that have lost their state in a restart and do not have it back yet, as far as the cluster
     /// observes that.
     pub recovering: Vec<NodeId>,
+    /// What the probe `leader` has last got on each node that does not lead.
+    pub refusals_to_lead: Vec<(NodeId, String)>,
 }
 
 /// What commands of the user need to know about nodes that an orchestrator runs.
@@ -284,6 +310,8 @@ pub enum ClusterEvent {
         /// Its exit status or signal, and the end of its log.
         how: String,
     },
+    /// A command of the user has ended. Its [`Execution`] has the answer.
+    CommandEnded,
     /// The simulated protocol violated one of its own invariants, which proves a bug. Nothing more happens in
     /// the cluster.
     Violated(InvariantViolation),

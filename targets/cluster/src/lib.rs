@@ -7,6 +7,7 @@ mod abilities;
 mod cache;
 mod cluster;
 mod colours;
+mod commands;
 mod error;
 mod membership;
 mod redirect;
@@ -23,6 +24,9 @@ pub use cluster::{
     SentMessage,
 };
 pub use colours::without_colours;
+pub use commands::{
+    Answer, Command, Commands, Content, Ending, Execution, Request, Session, SharedAnswer, StartChange,
+};
 pub use error::HarnessError;
 pub use membership::{MembershipController, MembershipInterface, MembershipStep, Roster};
 pub use redirect::{Redirect, Retry};

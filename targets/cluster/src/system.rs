@@ -6,7 +6,7 @@
 //!
 //! In names such as [`OwnStep`], *own* refers to a custom fault, which the user has defined.
 
-use crate::MembershipInterface;
+use crate::{Commands, MembershipInterface};
 use history::{
     Call, CallId, CallKind, Membership, MembershipChange, MessageKind, NodeId, Outcome, ProcessId,
 };
@@ -148,6 +148,11 @@ pub trait System: Send + Sync {
     /// If they cannot be read: why.
     fn read_members(&self, _: SocketAddr) -> BoxFuture<Result<Membership, String>> {
         Box::pin(std::future::ready(Err(NO_MEMBERSHIP_CHANGES.to_owned())))
+    }
+
+    /// Returns what executes the commands of the user; `None` if the system has no definition.
+    fn commands(&self) -> Option<&dyn Commands> {
+        None
     }
 
     /// Returns how the nodes are restarted by the user's fault with this name; `None` if they are not.
@@ -297,6 +302,8 @@ pub struct NodeConfig {
     /// How often the node has joined the running cluster; 0 for an initial member. Each time, a node of a
     /// system with [`MembershipInterface::Administration`] begins without data.
     pub joins: u32,
+    /// Whether the node starts none of its processes, and only runs one command of the user.
+    pub is_idle: bool,
     /// The node's data directory, which exists.
     pub data: PathBuf,
     /// The file that the node writes when it is ready, with its addresses. It does not exist when the node
@@ -355,6 +362,8 @@ pub struct NodeCommand {
 pub struct NodeStatus {
     /// Whether the node reports to be the leader.
     pub primary: bool,
+    /// What the probe `leader` has got, if it has failed.
+    pub refusal_to_lead: Option<String>,
     /// The node's current term, epoch or view; 0 if the system has none or does not report it.
     pub term: u64,
     /// The readings of the node's own clocks; `None` if the node does not report them.

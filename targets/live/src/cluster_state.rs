@@ -99,6 +99,7 @@ impl ClusterState {
                 // Both are set at every start.
                 members: Vec::new(),
                 joins: 0,
+                is_idle: false,
                 listen,
                 ports,
                 parent,
@@ -130,13 +131,13 @@ impl ClusterState {
         })
     }
 
-    /// Starts every node except the spares. Waits until all of them serve clients and, in a system with
+    /// Starts every node except the spares and those that begin stopped. Waits until all of them serve clients and, in a system with
     /// leaders, one is elected.
     ///
     /// # Errors
     /// If one of them fails, with the end of its log.
     pub async fn start(&self, first_read: Option<Call>) -> Result<(), HarnessError> {
-        let members = self.members.roster(|roster| roster.members());
+        let members = self.members_where(|state| !state.is_withheld);
         let mut stages: BTreeMap<usize, Vec<&Arc<Node>>> = BTreeMap::new();
         for node in self.nodes.values().filter(|node| members.contains(&node.id())) {
             stages.entry(self.system.start_stage(node.id())).or_default().push(node);
@@ -303,6 +304,12 @@ impl ClusterState {
         })
     }
 
+    /// Returns what the probe `leader` has last got on each running node that does not lead.
+    pub fn refusals_to_lead(&self) -> Vec<(NodeId, String)> {
+        let refusal = |state: &ProcessState| state.serving.as_ref()?.status.as_ref()?.refusal_to_lead.clone();
+        self.nodes.values().filter_map(|node| Some((node.id(), node.state(refusal)?))).collect()
+    }
+
     /// Returns the term, epoch or view that each running node reported last.
     pub fn terms(&self) -> Vec<(NodeId, u64)> {
         let term = |state: &ProcessState| {
@@ -378,6 +385,7 @@ mod tests {
             spares: Vec::new(),
             members: Vec::new(),
             joins: 0,
+            is_idle: false,
             data: data.to_owned(),
             ready: place.path().join("ready"),
             messages: None,

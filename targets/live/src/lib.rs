@@ -27,6 +27,7 @@
 //! crate.
 
 mod cluster_state;
+mod commands;
 mod control;
 mod controller_pipe;
 mod earlier_runs;

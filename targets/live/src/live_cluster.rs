@@ -18,10 +18,10 @@ use crate::node::log_lines::LogLines;
 use crate::platform::{Platform, Simulation};
 use crate::worker::{self, ClientOptions, Job};
 use crate::zones::Delays;
-use crate::{earlier_runs, message_logs};
+use crate::{commands, earlier_runs, message_logs};
 use cluster::{
-    Abilities, Cluster, ClusterEvent, ClusterView, Facts, HarnessError, Readings, Records, ResourceUsage,
-    Retry, SentMessage, System, Zones,
+    Abilities, Cluster, ClusterEvent, ClusterView, Command, Ending, Execution, Facts, HarnessError, Readings,
+    Records, ResourceUsage, Retry, SentMessage, StartChange, System, Zones,
 };
 use history::wording::joined;
 use history::{Call, End, Fault, FaultKind, Link, MessageKind, NodeId, ProcessId, Rng, Time};
@@ -42,6 +42,7 @@ use tracing::Instrument;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long requests in progress may take to end after the nodes have exited.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+const NOT_RUNNING: &str = "the cluster is not running";
 /// Why some faults cannot be injected into systemd services.
 const NO_UNITS: &str =
     "systemd manages the data and cgroups of these nodes: define the system with `start`, not `unit`";
@@ -95,6 +96,8 @@ pub struct ClusterOptions {
     pub clients: u32,
     /// For how long after the start single threads of the nodes are delayed at random moments.
     pub thread_delays: Option<Duration>,
+    /// The nodes that begin stopped. Until their first start, they count as spares.
+    pub stopped: Vec<NodeId>,
 }
 
 /// What exists only between the start and the stop of a cluster.
@@ -174,7 +177,7 @@ impl<G> LiveCluster<G> {
     }
 
     fn running(&mut self, doing: &str) -> Result<&mut Running, HarnessError> {
-        self.running.as_mut().ok_or_else(|| HarnessError::new(doing, "the cluster is not running"))
+        self.running.as_mut().ok_or_else(|| HarnessError::new(doing, NOT_RUNNING))
     }
 
     /// Returns why a fault is refused, if it has a node or a link that this cluster does not have.
@@ -258,6 +261,9 @@ impl<G: Platform> LiveCluster<G> {
             sender,
         )?;
         let cluster = Arc::new(cluster);
+        for node in self.options.stopped.iter().filter_map(|id| cluster.nodes.get(id)) {
+            node.withhold();
+        }
         if self.options.measures_resources {
             for node in cluster.nodes.values() {
                 node.count_syncs();
@@ -392,7 +398,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
 
     fn nodes(&self) -> Vec<NodeId> {
         match &self.running {
-            Some(running) => running.cluster.members.roster(|roster| roster.members()),
+            Some(running) => running.cluster.members_where(|state| !state.is_withheld),
             None => self.initial_members(),
         }
     }
@@ -427,12 +433,15 @@ impl<G: Platform> Cluster for LiveCluster<G> {
                 ..ClusterView::default()
             };
         };
+        let mut spares = cluster.members.roster(|roster| roster.spares());
+        spares.extend(cluster.members_where(|state| state.is_withheld));
         ClusterView {
             nodes: self.nodes(),
-            spares: cluster.members.roster(|roster| roster.spares()),
+            spares,
             primaries: cluster.primaries(),
             serving: cluster.serving(),
             recovering: Vec::new(),
+            refusals_to_lead: cluster.refusals_to_lead(),
         }
     }
 
@@ -581,6 +590,28 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         })
     }
 
+    fn execute(&mut self, command: Command) -> Execution {
+        match &self.running {
+            Some(running) => commands::execute(&running.cluster, &running.runtime, command),
+            None => Execution::ended(Ending::Impossible(NOT_RUNNING.to_owned()), String::new()),
+        }
+    }
+
+    fn render(&self, node: NodeId, template: &str) -> Result<String, String> {
+        let cluster = &self.running.as_ref().ok_or(NOT_RUNNING)?.cluster;
+        commands::of_system(cluster)?.render(&commands::config(cluster, node)?, template)
+    }
+
+    fn change_start(&mut self, node: NodeId, change: &StartChange) -> Result<(), String> {
+        let cluster = &self.running.as_ref().ok_or(NOT_RUNNING)?.cluster;
+        if cluster.hosts.are_external() {
+            return Err(
+                "Tribunal has not created this node, and cannot change its data or settings".to_owned()
+            );
+        }
+        commands::of_system(cluster)?.change_start(node, change)
+    }
+
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
         loop {
             let left = until.since(self.now());
@@ -678,6 +709,7 @@ impl Running {
         }
 
         for node in cluster.nodes.values() {
+            node.join_idle_threads();
             match runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)) {
                 Ok(()) => node.join_thread(),
                 Err(error) => left.push(format!("{}: {error}", node.id())),

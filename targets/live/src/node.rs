@@ -11,6 +11,7 @@
 //! A started process *serves* once it has announced its addresses and answered a request for its status.
 
 pub(crate) mod calm;
+mod idle;
 pub(crate) mod log_lines;
 mod panics;
 mod process_state;
@@ -76,6 +77,8 @@ pub struct Node {
     state: watch::Sender<ProcessState>,
     /// The thread that runs the current or last process.
     thread_handle: Mutex<Option<JoinHandle<()>>>,
+    /// The threads that have run commands while the node was stopped.
+    idle_threads: Mutex<Vec<JoinHandle<()>>>,
     /// Locked while a process is being started, because several tasks start nodes, and while the node's files
     /// are changed.
     start_lock: tokio::sync::Mutex<()>,
@@ -139,6 +142,7 @@ impl Node {
             events,
             state: watch::Sender::default(),
             thread_handle: Mutex::default(),
+            idle_threads: Mutex::default(),
             start_lock: tokio::sync::Mutex::default(),
             transition: Mutex::default(),
             syncs: Mutex::default(),
@@ -192,7 +196,7 @@ impl Node {
             let text = format!("cannot remove {}: {error}", self.config.ready.display());
             return Err(io::Error::new(error.kind(), text));
         }
-        let command = self.command(cluster)?;
+        let command = self.command(&self.config_on_host(cluster))?;
         let program = command.get_program().display().to_string();
         let (sender, started) = oneshot::channel();
         self.start_thread(command, sender)?;
@@ -273,11 +277,14 @@ impl Node {
         self.reap(process, &exit_sender);
     }
 
+    /// Returns the configuration with which the node joins a cluster, with the paths on its host.
+    pub fn config_on_host(&self, JoinedCluster { members, joins }: JoinedCluster) -> NodeConfig {
+        self.hosts.config_on_host(&NodeConfig { members, joins, ..self.config.clone() })
+    }
+
     /// Builds the command of a new process, which appends its output to the node's log.
-    fn command(&self, JoinedCluster { members, joins }: JoinedCluster) -> io::Result<Command> {
-        let config = NodeConfig { members, joins, ..self.config.clone() };
-        let there = self.hosts.config_on_host(&config);
-        let launch = self.hosts.command_on_host(&there, self.system.node_command(&there))?;
+    fn command(&self, config: &NodeConfig) -> io::Result<Command> {
+        let launch = self.hosts.command_on_host(config, self.system.node_command(config))?;
         let log = File::options().create(true).append(true).open(&self.log);
         let log = log.map_err(|error| {
             io::Error::new(error.kind(), format!("cannot open {}: {error}", self.log.display()))
@@ -445,6 +452,11 @@ impl Node {
             state.terminated |= can_react;
             can_react
         })
+    }
+
+    /// Lets the node begin stopped: it is no part of the cluster until it is first started.
+    pub fn withhold(&self) {
+        self.state.send_modify(|state| state.is_withheld = true);
     }
 
     /// Records that the node could not be started again after a fault, so that the next repair tries again.

@@ -269,6 +269,12 @@ pub trait Hosts: Send + Sync {
         None
     }
 
+    /// Returns the words before a command that is to run in the container of an external node; `None` if it
+    /// has none that ends with the run.
+    fn exec_command(&self, _: NodeId) -> Option<Vec<String>> {
+        None
+    }
+
     /// Whether the nodes are external: they ran before the cluster was started and keep running when it is
     /// stopped.
     fn are_external(&self) -> bool {

@@ -21,6 +21,8 @@ use cluster::{
     Abilities, Cluster, ClusterEvent, ClusterView, Facts, HarnessError, MembershipController, Readings,
     Records, Redirect, ResourceUsage, Retry, Roster, Zone,
 };
+use cluster::{Command, Ending, Execution};
+use history::wording::joined;
 use history::{
     Call, CallId, DiskFault, FailReason, Fault, FaultKind, FileCorruption, InvariantViolation, Link,
     MessageKind, NodeId, Outcome, ProcessId, Rng, Time, UnknownReason,
@@ -570,6 +572,20 @@ impl<P: Protocol> Cluster for Simulation<P> {
             primaries: self.primaries(),
             serving: running.map(|machine| machine.id).collect(),
             recovering,
+            refusals_to_lead: Vec::new(),
+        }
+    }
+
+    fn execute(&mut self, command: Command) -> Execution {
+        match command {
+            Command::ReadMembers => {
+                let members = self.roster.reported_members().into_iter().map(|node| node.0);
+                Execution::ended(Ending::Success, joined(members, " "))
+            }
+            _ => Execution::ended(
+                Ending::Impossible("a built-in protocol has no commands".to_owned()),
+                String::new(),
+            ),
         }
     }
 

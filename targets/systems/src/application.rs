@@ -30,6 +30,8 @@ pub struct Application {
     pub roles: Roles,
     /// Whether there is a section `[client]`. If not, only a test suite of the user can work with the system.
     pub has_client: bool,
+    /// Whether it has a guarantee or a workload of its own. If not, `[client]` serves only scenarios.
+    pub has_workload: bool,
     /// How clients choose a node for an operation.
     pub balance: Balance,
     /// The command that initialises the cluster; empty if there is none.
@@ -105,6 +107,9 @@ impl Application {
         let mut application = Application {
             roles: roles(definition)?,
             has_client: definition.written.contains("client"),
+            has_workload: !definition.guarantees.workloads.is_empty()
+                || definition.workloads.values().any(|workload| workload.is_api())
+                || !operations(definition).is_empty(),
             balance: client.balance,
             init: cluster.init.clone(),
             operations: operations(definition),
@@ -128,11 +133,11 @@ impl Application {
 
         // Their defaults depend on the roles and their processes.
         application.client_roles = match &client.role {
-            Some(role) => vec![role.clone()],
+            Some(words) => words.select(definition),
             None => application.default_client_roles(definition),
         };
         application.leader_roles = match &cluster.leader_role {
-            Some(role) => vec![role.clone()],
+            Some(words) => words.select(definition),
             None => application.client_roles.clone(),
         };
         Ok(application)

@@ -81,11 +81,7 @@ pub(crate) fn has_crlf(file: &Path) -> bool {
 /// If it cannot be started, or was ended.
 pub fn run(mut command: Command, limit: Duration, stop: Option<&AtomicBool>) -> Result<Finished, String> {
     let program = command.get_program().display().to_string();
-    let script = command.get_current_dir().unwrap_or(Path::new(".")).join(&program);
-    let failed = |error: io::Error| {
-        let is_crlf = error.kind() == io::ErrorKind::NotFound && has_crlf(&script);
-        format!("{program}: {error}{}", if is_crlf { CRLF } else { "" })
-    };
+    let failed = |error: io::Error| format!("{program}: {error}");
 
     // Unlike a pipe, a file does not have to be read meanwhile, and processes that the command leaves behind
     // do not matter.
@@ -94,7 +90,7 @@ pub fn run(mut command: Command, limit: Duration, stop: Option<&AtomicBool>) -> 
     command.stdout(output.try_clone().map_err(failed)?).stderr(errors.try_clone().map_err(failed)?);
     let spawned =
         if stop.is_some() { Tether::spawn(&mut command) } else { command.spawn().map(|child| (child, None)) };
-    let (mut child, _tether) = spawned.map_err(failed)?;
+    let (mut child, _tether) = spawned.map_err(|error| why_not_started(&command, &error))?;
 
     let begin = Instant::now();
     loop {
@@ -124,6 +120,14 @@ pub fn run(mut command: Command, limit: Duration, stop: Option<&AtomicBool>) -> 
     }
 }
 
+/// Returns the program of a command with the reason why it could not be started.
+pub(crate) fn why_not_started(command: &Command, error: &io::Error) -> String {
+    let program = command.get_program();
+    let script = command.get_current_dir().unwrap_or(Path::new(".")).join(program);
+    let is_crlf = error.kind() == io::ErrorKind::NotFound && has_crlf(&script);
+    format!("{}: {error}{}", program.display(), if is_crlf { CRLF } else { "" })
+}
+
 /// Does work that waits for commands on a thread of its own, so that it blocks no other task.
 pub(crate) async fn on_blocking_thread<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
@@ -131,7 +135,7 @@ pub(crate) async fn on_blocking_thread<T: Send + 'static>(
     tokio::task::spawn_blocking(work).await.map_err(|error| error.to_string())?
 }
 
-fn file_in_memory() -> io::Result<File> {
+pub(crate) fn file_in_memory() -> io::Result<File> {
     Ok(memfd_create("output", MFdFlags::MFD_CLOEXEC)?.into())
 }
 

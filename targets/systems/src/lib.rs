@@ -7,6 +7,7 @@
 mod application;
 pub mod assertions;
 pub mod command;
+mod commands;
 mod defined;
 mod definition;
 pub mod drivers;

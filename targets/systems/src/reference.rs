@@ -167,7 +167,13 @@ impl System for ReferenceSystem {
             let report: StatusReport = frames::read(&mut stream).await.ok()?;
             let monotonic_ns = i64::try_from(report.monotonic_ns).unwrap_or(i64::MAX);
             let clock = Some(ClockTimes { wall_ns: report.wall_ns, monotonic_ns });
-            Some(NodeStatus { primary: report.leads, term: report.term, clock, members: report.members })
+            Some(NodeStatus {
+                primary: report.leads,
+                refusal_to_lead: None,
+                term: report.term,
+                clock,
+                members: report.members,
+            })
         })
     }
 }
@@ -252,6 +258,7 @@ mod tests {
             spares: vec![NodeId(2)],
             members: vec![NodeId(1)],
             joins: 0,
+            is_idle: false,
             data: "d".into(),
             ready: "r".into(),
             messages: None,

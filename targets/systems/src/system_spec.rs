@@ -99,7 +99,7 @@ fn refused(option: &str, why: String) -> HarnessError {
 }
 
 /// Changes one setting, which is written as `KEY=VALUE`.
-fn with_setting(mut definition: Definition, setting: &str) -> Result<Definition, String> {
+pub(crate) fn with_setting(mut definition: Definition, setting: &str) -> Result<Definition, String> {
     let (key, value) = option(setting)?;
 
     let mut known: Vec<String> =

@@ -182,7 +182,12 @@ impl Definition {
     /// Returns the values for each node of an imaginary cluster, with which texts are checked before anything
     /// is started.
     pub fn imaginary_variables(&self) -> Vec<Variables> {
-        let nodes = NodeId::all(self.nodes.max(1));
+        self.imaginary_variables_of(self.nodes.max(1))
+    }
+
+    /// Like [`Definition::imaginary_variables`], for a cluster with this number of nodes.
+    pub fn imaginary_variables_of(&self, count: u16) -> Vec<Variables> {
+        let nodes = NodeId::all(count);
         let addresses: Vec<_> =
             nodes.into_iter().map(|node| (node, IpAddr::from([10, 0, 0, node.0 as u8]))).collect();
         self.cluster_variables(&addresses, Path::new("/dir"))
@@ -503,6 +508,7 @@ mod tests {
             spares: Vec::new(),
             members: NodeId::all(3),
             joins: 0,
+            is_idle: false,
             data: "/run/n2/data".into(),
             ready: "/run/n2/ready".into(),
             messages: None,

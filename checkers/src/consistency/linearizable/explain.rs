@@ -13,7 +13,7 @@ use crate::explanation::{hints, phrase};
 use crate::objects::register::unique::{RegisterViolation, Zone};
 use crate::objects::violation::{ExplanationPart, ViolationKind};
 use crate::{Anomaly, Violation};
-use history::{Call, Event, EventNumber, FailReason, History, Key, Op, Outcome, ProcessId, Reply, Value};
+use history::{Call, Event, EventNumber, FailReason, History, Key, NodeId, Op, Outcome, ProcessId, Reply, Value};
 
 /// The largest number of operations that an explanation lists.
 const MAX_LISTED: usize = 16;
@@ -389,6 +389,10 @@ impl<'h> OpExplainer<'h> {
         if let Some(anomaly) = self.stale_initial(one, other).or_else(|| self.stale_initial(other, one)) {
             return anomaly;
         }
+        let ops = self.ops(&[one.first, one.last, other.first, other.last]);
+        if let Some(explanation) = self.overtaken(one, other).or_else(|| self.overtaken(other, one)) {
+            return self.anomaly("stale read", explanation, &ops);
+        }
         let [(saw_one, by_one), (saw_other, by_other)] = [one, other].map(|zone| self.last_seen(zone));
         let lead = match (one.first, other.first) {
             (0, _) => self.replaced(one, other),
@@ -399,8 +403,40 @@ impl<'h> OpExplainer<'h> {
             ),
         };
         let explanation = format!("{lead} {} {} It cannot do both.", self.holds(one), self.holds(other));
-        let ops = [one.first, one.last, other.first, other.last];
-        self.anomaly(self.stale_name(one), explanation, &self.ops(&ops))
+        self.anomaly(self.stale_name(one), explanation, &ops)
+    }
+
+    /// Explains two overlapping zones by the last read of `older`, if each has only one value, and their
+    /// writes came one after the other.
+    fn overtaken(&self, older: Zone, newer: Zone) -> Option<String> {
+        let [first_write, second_write] = [self.op(older.root?), self.op(newer.root?)];
+        let [read, witness] = [self.op(older.last), self.op(newer.first)];
+        let (Call::Write { value: old, .. }, Call::Write { value: new, .. }, Call::Read { .. }) =
+            (first_write.call, second_write.call, read.call)
+        else {
+            return None;
+        };
+        let is_in_order = first_write.outcome.is_ok() && first_write.completed? < second_write.invoked;
+        let is_acknowledgement = witness.invoked == second_write.invoked;
+        let is_plain = saw(&read) == Some(Some(*old))
+            && matches!(self.op(newer.last).call, Call::Read { .. })
+            && (is_acknowledgement || saw(&witness) == Some(Some(*new)));
+        if !is_in_order || !is_plain {
+            return None;
+        }
+
+        let mut explanation = match (read.node, witness.node) {
+            (NodeId(0), _) | (_, NodeId(0)) => format!("{}, although {new} had replaced it.", describe_read(&read, self.key)),
+            (reader, other) => {
+                let verb = if is_acknowledgement { "acknowledged" } else { "returned" };
+                format!("{reader} returned {old} for {} after {other} had {verb} {new}.", self.key)
+            }
+        };
+        explanation += &format!(" First came {}, and then {}", self.full(&first_write), self.full(&second_write));
+        if !is_acknowledgement {
+            explanation += &format!(", which {} had seen", self.full(&witness));
+        }
+        Some(format!("{explanation}. Only after that began {}.", self.full(&read)))
     }
 
     /// Explains that the block of `inner` had to take effect while the register held the values of `outer`.

@@ -22,7 +22,7 @@ use crate::explanation::hints;
 use crate::transactions::atomicity::txn_id;
 use crate::unwritten::{GARBAGE_READ, unwritten_reads};
 use crate::{Anomaly, Budget, Checker, FaultSpan, Report, fault_spans};
-use history::{Call, CallKind, Event, Fault, History, Key, Mop, NodeId, Op, Phase, Time, Value};
+use history::{Call, CallKind, Event, EventNumber, Fault, History, Key, Mop, NodeId, Op, Phase, Time, Value};
 use reads::{Read, Reads, Sighting, Visibility, Writers, has_read};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -287,6 +287,15 @@ impl<'h> Evidence<'h> {
         } else {
             format!("{start}, but {lacking} of {y} lacks its {missing}, and no later read has it.")
         };
+        let began = self.time_of(txn.op.invoked);
+        let explanation = format!(
+            "{explanation} It is {}'s {:.200}{}, from event {} ({began}), and its outcome was {:.80}.",
+            txn.op.process,
+            txn.op.call.to_string(),
+            txn.op.node.location_suffix(),
+            EventNumber(txn.op.invoked),
+            txn.op.outcome.to_string()
+        );
         Some(Anomaly::new("torn commit", None, explanation, events))
     }
 

@@ -142,16 +142,17 @@ pub fn find(run: &RunResult, stop: Arc<AtomicBool>, status: fn(&str)) {
     status("");
 }
 
-/// Stores that a run of servers needs all its faults, because so many `runs` could leave none out.
+/// Stores that a run of servers or of a scenario needs all its faults, because so many `runs` could leave
+/// none out.
 pub fn store_all(run: &RunResult, runs: u32) {
     let Some(checkers::Anomaly { name, events, .. }) = run.analysis.first_anomaly().cloned() else {
         return;
     };
     let is_of_servers = matches!(run.test.spec.on.properties().cost, Cost::Moderate | Cost::High);
     let faults = Candidate::recorded(&run.test.spec, &run.file, &run.history).fault_count();
-    if is_of_servers && (1..=READABLE_FAULTS).contains(&faults) {
+    if run.test.spec.scenario.is_some() || is_of_servers && (1..=READABLE_FAULTS).contains(&faults) {
         let requested = run.analysis.faults.iter().map(|attempt| attempt.at).collect();
-        let needed = NeededFaults { anomaly: name, events, requested, runs, elsewhere: false };
+        let needed = NeededFaults { anomaly: name, events, requested, runs, elsewhere: false, is_shrunk: true };
         // The results of the run are written next, and report a full disk.
         let _unwritten = run.run_directory.write_json(needed_faults::FILE, &needed);
     }
@@ -207,7 +208,7 @@ impl Failed<'_> {
         let of_strikes = candidate.strikes.iter().map(|strike| self.request_of_strike(strike, begin));
         let requested = of_faults.chain(of_strikes).collect::<Option<_>>()?;
         let checkers::Anomaly { name: anomaly, events, .. } = self.analysis.first_anomaly()?.clone();
-        Some(NeededFaults { requested, anomaly, events, runs, elsewhere: false })
+        Some(NeededFaults { requested, anomaly, events, runs, elsewhere: false, is_shrunk: false })
     }
 
     /// Returns when this run has requested the fault of a step, in a candidate that begins at the time

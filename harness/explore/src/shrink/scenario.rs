@@ -21,7 +21,7 @@ use runner::report::count::counted;
 use runner::run::{RunResult, Test};
 use runner::spec::scenario::{Line, Scenario, Source, Step};
 use runner::spec::{
-    DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Operations, STORE, TestSpec, command, passwords,
+    DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Operations, STORE, TestSpec, command, passwords, secrets,
 };
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -52,6 +52,8 @@ pub struct ScenarioShrinker {
     comments: Vec<String>,
     /// The steps of the shortest scenario so far.
     pub steps: Vec<String>,
+    /// The nodes that begin stopped.
+    stopped: Vec<String>,
     /// The steps that are never left out.
     kept: Vec<String>,
     /// The scenarios that too few seeds have failed. They are not run again.
@@ -100,17 +102,18 @@ impl ScenarioShrinker {
             ScenarioShrinker::new(test, WantedAnomaly::new(report, anomaly, None), run, limits);
 
         shrinker.take_comments(&scenario);
+        shrinker.stopped.clone_from(&scenario.stopped);
         let violated = scenario
             .lines
             .iter()
             .find(|line| anomaly.story.contains(&format!("line {}, `{}`", line.number, line.text)));
         match violated {
             Some(violated) if report.checker == check::scenario::NAME => {
-                shrinker.steps = scenario.lines.iter().map(|line| line.text.clone()).collect();
+                shrinker.steps = scenario.written.iter().map(|line| line.indent(&line.text)).collect();
                 shrinker.kept = premises(&scenario, violated);
                 shrinker.wanted.step = Some(violated.text.clone());
             }
-            _ => shrinker.steps = scenario.lines.iter().map(without_must).collect(),
+            _ => shrinker.steps = without_musts(&scenario),
         }
         Ok(Some(shrinker))
     }
@@ -178,7 +181,7 @@ impl ScenarioShrinker {
                 }
                 status(&format!("trying the classic scenario {name}"));
                 self.base.spec.nodes = scenario.nodes;
-                let steps: Vec<String> = scenario.lines.iter().map(without_must).collect();
+                let steps = without_musts(scenario);
                 self.runs += 1;
                 let variants = Variants::new(Files::ForTarget, Some(&self.wanted), &self.stop);
                 let Ok(rerun) = variants.run(self.test(&steps, seed)) else { continue };
@@ -218,6 +221,7 @@ impl ScenarioShrinker {
             wanted,
             system,
             steps: Vec::new(),
+            stopped: Vec::new(),
             kept: Vec::new(),
             rejected: BTreeSet::new(),
             seed: test.spec.seed.unwrap_or(recorded.test.seed),
@@ -286,11 +290,14 @@ impl ScenarioShrinker {
     fn lower_repetitions(&mut self, index: usize) {
         let step = self.steps[index].clone();
         let Some((before, mut enough, after)) = split_repetitions(&step) else { return };
+        let is_block = before.trim_start() == "repeat";
         let mut too_few = 0;
         while too_few + 1 < enough {
             let count = too_few + (enough - too_few) / 2;
             let mut steps = self.steps.clone();
-            steps[index] = if count == 1 {
+            steps[index] = if is_block {
+                format!("{before} {count}:")
+            } else if count == 1 {
                 format!("{before}{after}")
             } else {
                 format!("{before}, {count} times{after}")
@@ -362,7 +369,7 @@ impl ScenarioShrinker {
 
     /// Returns the file of the shortest scenario.
     pub fn text(&self) -> String {
-        self.text_of(&self.steps, self.seed)
+        secrets::known().hidden_in_scenario(&self.text_of(&self.steps, self.seed))
     }
 
     fn text_of(&self, steps: &[String], seed: u64) -> String {
@@ -383,6 +390,9 @@ impl ScenarioShrinker {
         text += &format!("{test}\n");
         if let Some(nodes) = self.base.spec.nodes {
             text += &format!("nodes {nodes}\n");
+        }
+        if !self.stopped.is_empty() {
+            text += &format!("stopped {}\n", self.stopped.join("+"));
         }
         format!("{text}\n{}\n", steps.join("\n"))
     }
@@ -428,8 +438,11 @@ fn from_working_directory(system: &str) -> String {
     Path::new(system).strip_prefix(here).map_or(system.to_owned(), |path| path.display().to_string())
 }
 
-/// Splits a step such as `n1: read x, 3 times &` into its call, the number of repetitions, and the rest.
+/// Splits a line such as `n1: read x, 3 times &` or `repeat 3:` at the number of its repetitions.
 fn split_repetitions(step: &str) -> Option<(&str, u32, &str)> {
+    if let Some((before, count)) = step.strip_suffix(':').and_then(|header| header.rsplit_once(' ')) {
+        return Some((before, count.parse().ok()?, ":"));
+    }
     let (start, after) = step.rsplit_once(" times")?;
     let (before, count) = start.rsplit_once(',')?;
     Some((before, count.trim().parse().ok()?, after))
@@ -458,15 +471,15 @@ fn with_success(mut steps: Vec<String>, workload: &str) -> Vec<String> {
     steps
 }
 
-/// Returns a step without its `must`, which even a correct system may violate once other steps are left out.
-fn without_must(line: &Line) -> String {
-    if let Step::Call { expectation: Some(expectation), .. } = &line.step
-        && expectation.is_required
-        && let Some((call, _)) = line.text.rsplit_once(" must ")
-    {
-        return if line.in_background { format!("{call} &") } else { call.to_owned() };
+/// Returns the lines of a scenario without their `must`, which even a correct system may violate once other
+/// steps are left out.
+fn without_musts(scenario: &Scenario) -> Vec<String> {
+    let mut steps = Vec::new();
+    for written in &scenario.written {
+        let line = scenario.lines.iter().find(|line| line.number == written.number);
+        steps.push(written.indent(&line.map_or(written.text.clone(), Line::without_must)));
     }
-    line.text.clone()
+    steps
 }
 
 /// Returns the steps on which a violated `must` may rest. Without its write, any system would violate
@@ -474,9 +487,14 @@ fn without_must(line: &Line) -> String {
 fn premises(scenario: &Scenario, violated: &Line) -> Vec<String> {
     let demands_success = violated.text.contains(" must be ok");
     let mut kept = Vec::new();
-    for line in &scenario.lines {
+    for written in &scenario.written {
+        // The last step of a restart is its start, and a line with `repeat` has none.
+        let Some(line) = scenario.lines.iter().rfind(|line| line.number == written.number) else {
+            kept.extend((written.number < violated.number).then(|| written.indent(&written.text)));
+            continue;
+        };
         let is_premise = match &line.step {
-            _ if line.number > violated.number => violated.in_background,
+            _ if line.number > violated.number => violated.in_background || written.depth > 0,
             _ if line.number == violated.number => true,
             Step::Call { call, expectation, .. } => !call.shape().is_read() || expectation.is_some(),
             Step::Fault(fault) => !demands_success || fault.starts_with("repair:"),
@@ -485,7 +503,7 @@ fn premises(scenario: &Scenario, violated: &Line) -> Vec<String> {
             _ => true,
         };
         if is_premise {
-            kept.push(line.text.clone());
+            kept.push(written.indent(&line.text));
         }
     }
     kept

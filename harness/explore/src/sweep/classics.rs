@@ -268,11 +268,13 @@ pub(super) fn run(
     Ok(line)
 }
 
-/// Returns the likely mistake that the first scenario among these runs names.
-pub fn likely_mistake(runs: &[&TestLine]) -> Option<String> {
+/// Returns the first scenario among these runs, with the likely mistake that one of them bears out.
+pub fn with_likely_mistake(runs: &[&TestLine]) -> Option<String> {
     // The name of a variation is longer than that of its original, which says more.
     let name =
         runs.iter().filter_map(|line| line.classic.as_ref()).min_by_key(|name| name.contains([':', '+']))?;
-    let mistake = variations::find(name)?.parse().ok()?.likely_mistake?;
-    Some(format!("{name}; likely mistake: {mistake}"))
+    match runs.iter().find_map(|line| line.signs.likely_mistake.as_ref()) {
+        Some(mistake) => Some(format!("{name}; likely mistake: {mistake}")),
+        None => Some(name.clone()),
+    }
 }

@@ -255,8 +255,8 @@ impl<'r> Report<'r> {
             if !also.is_empty() {
                 let _ = writeln!(text, "  also:       {also}");
             }
-            if let Some(mistake) = classics::likely_mistake(runs) {
-                let _ = writeln!(text, "  scenario:   {mistake}");
+            if let Some(scenario) = classics::with_likely_mistake(runs) {
+                let _ = writeln!(text, "  scenario:   {scenario}");
             }
             let _ = writeln!(text, "  reproduce:  {}", results::reproduce_command(runs));
             if let Some(run) = &runs[0].run {

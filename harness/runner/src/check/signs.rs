@@ -6,7 +6,7 @@
 //! different workloads. The signs also list the kinds of faults of the run, and its *holds*: the places in a
 //! program at which a thread was stopped for a while.
 
-use super::panic_places;
+use super::{panic_places, scenario};
 use super::promises::{self, FaultEvidence};
 use super::rules::{self, OF_SUITE, PRINTED as OF_OUTPUT};
 use crate::spec::faults::strikes;
@@ -70,6 +70,9 @@ pub struct Signs {
     pub excused: BTreeSet<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub tested: FaultEvidence,
+    /// The likely mistake of its scenario, if the run bears that out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub likely_mistake: Option<String>,
     /// The name of the workload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub workload: Option<String>,
@@ -97,6 +100,7 @@ impl Signs {
         }
 
         signs.undecided = undecided(reports, history);
+        signs.likely_mistake = scenario::likely_mistake(reports).map(str::to_owned);
         for span in fault_spans(history) {
             if !span.is_skipped() {
                 signs.faults.insert(span.fault.kind().name().to_owned());

@@ -42,6 +42,7 @@ impl Tally {
             | Event::Inject(_)
             | Event::Died { .. }
             | Event::Violated(_)
+            | Event::Step(_)
             | Event::LeftOut => {}
         }
     }

@@ -75,9 +75,10 @@ impl ScenarioFile<'_> {
         {
             stored::complete_shrunk_scenario(&mut spec, nodes, path);
         }
+        spec.scenario = Some(source);
         trust::confirm_written(&doing, &spec, consent)?;
 
         let (on, _) = spec.on.clone().resolve_for(&spec.system)?;
-        Ok(TestSpec { on, scenario: Some(source), ..spec })
+        Ok(TestSpec { on, ..spec })
     }
 }

@@ -4,7 +4,8 @@
 //! it uses only what is built into Tribunal. Any argument that can choose a program, an image, a host or a
 //! file needs the user's [`Consent`]. A setting that cannot do so, such as a number, is called *inert*.
 
-use crate::spec::secrets::Secrets;
+use crate::spec::scenario::{Scenario, Source};
+use crate::spec::secrets::{Secrets, with_placeholders_as};
 use crate::spec::{Setting, TestSpec, command, passwords};
 use crate::store::portable::is_path;
 use crate::store::scripts;
@@ -59,11 +60,30 @@ fn external_argument(spec: &TestSpec, run: &Path) -> Option<String> {
         return Some(option.to_owned());
     }
 
+    if let Some(command) = command_of_scenario(spec) {
+        return Some(command);
+    }
+
     let mut spec = spec.clone();
     if let Some((file, _)) = spec.files().into_iter().find(|(file, name)| **file != run.join(name)) {
         return Some(format!("the file {}", file.display()));
     }
     if is_path(&spec.system) { Some(format!("the definition {}", spec.system)) } else { None }
+}
+
+/// Returns the scenario of a test with the text that it has, or will have once its file is read.
+fn scenario_of(spec: &TestSpec) -> Option<Source> {
+    let source = spec.scenario.as_ref()?;
+    if source.text.is_empty() { Source::read(&source.file).ok() } else { Some(source.clone()) }
+}
+
+/// Names the first step of a test's scenario that can run a program. A scenario that cannot be read or parsed
+/// runs nothing.
+fn command_of_scenario(spec: &TestSpec) -> Option<String> {
+    let source = scenario_of(spec)?;
+    // Whether a secret is known here must not decide.
+    let parsed = source.parse().or_else(|_| Scenario::parse(&with_placeholders_as("secret", &source.text)));
+    Some(format!("the command in line {} of its scenario", parsed.ok()?.first_command()?.number))
 }
 
 /// Returns whether a setting or a client option of a built-in system cannot choose a command or a file.
@@ -115,12 +135,13 @@ pub fn confirm(
     }
 }
 
-/// Like [`confirm`], for the test that a scenario names.
+/// Like [`confirm`], for the test that a scenario names, with that scenario.
 ///
 /// # Errors
 /// If the consent is needed and not given.
 pub fn confirm_written(doing: &str, test: &TestSpec, consent: &dyn Consent) -> Result<(), HarnessError> {
-    let Some(argument) = external_argument(test, Path::new("")) else { return Ok(()) };
+    let of_line = external_argument(&TestSpec { scenario: None, ..test.clone() }, Path::new(""));
+    let Some(argument) = of_line.or_else(|| command_of_scenario(test)) else { return Ok(()) };
     let tests = std::slice::from_ref(test);
     consent.confirm(&ConsentRequest { doing, argument, origin: "may have been written by others", tests })
 }
@@ -130,6 +151,14 @@ pub fn confirm_written(doing: &str, test: &TestSpec, consent: &dyn Consent) -> R
 fn describe(spec: &TestSpec) -> String {
     let command = command::quote_for_shell(&passwords::hide(&command::words(spec)));
     let mut text = format!("    tribunal {command}\n");
+    if command_of_scenario(spec).is_some()
+        && let Some(source) = scenario_of(spec)
+    {
+        let _ = writeln!(text, "  {} is:", source.file.display());
+        for line in passwords::hide_in_scenario(&source.text).lines().filter(|line| !line.trim().is_empty()) {
+            let _ = writeln!(text, "    {line}");
+        }
+    }
     // Another file of this machine must not be printed, and could not be run.
     let file = Path::new(&spec.system);
     if is_path(&spec.system)

@@ -8,7 +8,7 @@ use super::course::{Course, GAP, Moment, Sources};
 use crate::check::fault_results::{FaultAttempt, FaultResult};
 use checkers::Anomaly;
 use history::wording::listed;
-use history::{End, Event, Fault, FaultKind, Link, NodeId, Time};
+use history::{End, Fault, FaultKind, Link, NodeId, Time};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -180,24 +180,23 @@ impl Past<'_> {
     }
 
     fn of_fault(&self, attempt: &FaultAttempt, moment: &Moment, election: Option<Time>) -> String {
-        let fault = match self.sources.history.entries().get(attempt.index).map(|entry| &entry.event) {
-            Some(Event::Injected { fault, .. }) => Some(&**fault),
-            _ => None,
-        };
         let FaultAttempt { at, victims, .. } = attempt;
         let names = self.names(victims, *at);
         let were = was_or_were(victims);
         let until = attempt.until.filter(|until| *until < self.end);
         let period = until.map_or(format!("at {at}"), |until| format!("from {at} to {until}"));
-        let restart = until.map(|until| format!(", and {were} restarted at {until}")).unwrap_or_default();
+        let restart = self.ends_of_stop(attempt, "restarted");
 
-        match fault {
+        match self.sources.fault_of(attempt) {
             Some(Fault::Cut { shape, links }) => match Sides::of(links) {
                 Some(sides) => self.of_partition(&sides, shape, *at, &period, election),
                 None => format!("{} came {period}", super::fault_words::of_fault(&attempt.fault)),
             },
             Some(Fault::Kill { .. }) => format!("{names} {were} killed at {at}{restart}"),
             Some(Fault::Terminate { .. }) => format!("{names} {were} shut down at {at}{restart}"),
+            Some(Fault::Pause { .. }) if self.sources.ends_of_stop(attempt).len() > 1 => {
+                format!("{names} {were} paused at {at}{}", self.ends_of_stop(attempt, "resumed"))
+            }
             Some(Fault::Pause { .. }) => format!("{names} {were} paused {period}"),
             Some(Fault::Crash { .. }) => {
                 let mut text = format!("{names} lost power at {at}");
@@ -218,6 +217,16 @@ impl Past<'_> {
             }
             _ => format!("the fault \"{:.160}\" came {period}", super::fault_words::of_fault(&attempt.fault)),
         }
+    }
+
+    /// Tells when the victims of a fault ran again, as far as that was before the end.
+    fn ends_of_stop(&self, attempt: &FaultAttempt, verb: &str) -> String {
+        let mut text = String::new();
+        for (time, nodes) in self.sources.ends_of_stop(attempt).range(..self.end) {
+            let subject = if *nodes == attempt.victims { String::new() } else { listed(nodes) + " " };
+            let _ = write!(text, ", and {subject}{} {verb} at {time}", was_or_were(nodes));
+        }
+        text
     }
 
     fn of_partition(
@@ -311,7 +320,7 @@ mod tests {
     use super::*;
     use crate::check::analyze::Analysis;
     use crate::store::observations::Observations;
-    use history::{Evidence, History, Injection};
+    use history::{Event, Evidence, History, Injection};
 
     fn cut(shape: &str, links: &[(u16, u16)]) -> Fault {
         let links = links.iter().map(|(from, to)| Link::between(NodeId(*from), NodeId(*to))).collect();

@@ -16,9 +16,9 @@ use crate::store::observations::Observations;
 use crate::store::{evidence, node_logs};
 use checkers::Anomaly;
 use history::wording;
-use history::{Call, Event, FaultKind, History, Mop, NodeId, Op, Outcome, Reply, Time};
+use history::{Call, Event, Fault, FaultKind, History, Mop, NodeId, Op, Outcome, Reply, Time};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{RangeBounds, RangeInclusive};
 use std::path::Path;
 use std::time::Duration;
@@ -142,6 +142,40 @@ impl<'s> Sources<'s> {
     /// Returns the faults that an anomaly needs, if they are known.
     pub fn needed_faults(self, anomaly: &Anomaly) -> Option<NeededFaults> {
         self.fewest_faults(anomaly).filter(|faults| !faults.elsewhere)
+    }
+
+    /// Returns the fault that an attempt has requested.
+    pub(super) fn fault_of(self, attempt: &FaultAttempt) -> Option<&'s Fault> {
+        match &self.history.entries().get(attempt.index)?.event {
+            Event::Injected { fault, .. } => Some(fault),
+            _ => None,
+        }
+    }
+
+    /// Returns the victims of a kill, a power cut or a pause by the time at which they were started or
+    /// resumed. That is [`Time::NEVER`] if they were not.
+    pub(super) fn ends_of_stop(self, attempt: &FaultAttempt) -> BTreeMap<Time, Vec<NodeId>> {
+        let until = attempt.until.unwrap_or(Time::NEVER);
+        let is_pause = attempt.kind == FaultKind::Pause;
+        let mut ends: BTreeMap<NodeId, Time> = attempt.victims.iter().map(|node| (*node, until)).collect();
+        let later = self.history.entries().iter().skip(attempt.index);
+        for entry in later.take_while(|entry| attempt.victims.len() > 1 && entry.time < until) {
+            let Event::Inject(fault) = &entry.event else { continue };
+            let nodes = match &**fault {
+                Fault::Start { nodes } if !is_pause => nodes,
+                Fault::Resume { nodes } if is_pause => nodes,
+                _ => continue,
+            };
+            for node in nodes {
+                ends.entry(*node).and_modify(|end| *end = entry.time.min(*end));
+            }
+        }
+
+        let mut by_time = BTreeMap::<Time, Vec<NodeId>>::new();
+        for (node, end) in ends {
+            by_time.entry(end).or_default().push(node);
+        }
+        by_time
     }
 
     /// Reads `needed-faults.json`, if the run has that file for this anomaly.

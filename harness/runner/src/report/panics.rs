@@ -12,8 +12,11 @@ use std::fmt::Write;
 /// The largest numbers of different panics in the terminal and on the page.
 const MAX_PRINTED: usize = 3;
 const MAX_ON_PAGE: usize = 10;
-/// The number of characters of its message that are printed for a valid run.
+/// The number of characters of its message that are printed in a single line.
 const LONGEST_MESSAGE: usize = 100;
+
+/// How the line begins that stands for panics that explain nothing.
+pub const LABEL: &str = "logs:       ";
 
 /// The different panics of a run. The nearest before its first anomaly comes first.
 #[derive(Debug, Default, Serialize)]
@@ -21,6 +24,9 @@ pub struct Panics {
     shown: Vec<ShownPanic>,
     /// The number of further different panics.
     more: usize,
+    /// Whether they may explain the verdict. Servers log caught exceptions under most faults, so these do not
+    /// explain a wrong result.
+    are_telling: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -47,6 +53,11 @@ impl Panics {
             all.retain(|panic| panic.lines.iter().any(|line| !anomaly.story.contains(line.trim())));
         }
         let more = all.len().saturating_sub(MAX_ON_PAGE);
+        let is_wrong_result = anomaly.is_some_and(|anomaly| {
+            sources.ops_of(&anomaly.events).iter().any(|op| op.outcome.is_ok()) && anomaly.rule().is_some()
+        });
+        let are_caught = all.iter().all(panics::Panic::was_caught);
+        let are_telling = sources.analysis.verdict != Verdict::Valid && !(is_wrong_result && are_caught);
 
         let mut shown = Vec::new();
         for panics::Panic { kind, node, time, message, lines, count } in all.into_iter().take(MAX_ON_PAGE) {
@@ -56,19 +67,19 @@ impl Panics {
             }
             shown.push(ShownPanic { heading, message, lines });
         }
-        Panics { shown, more }
+        Panics { shown, more, are_telling }
     }
 
-    /// Returns the panics whole, or for a valid run one line about them.
-    pub fn text(&self, verdict: Verdict) -> String {
+    /// Returns the panics whole, or one line about them if they are not telling.
+    pub fn text(&self) -> String {
         let Some(first) = self.shown.first() else { return String::new() };
-        if verdict == Verdict::Valid {
+        if !self.are_telling {
             let message = shortened(&first.message, LONGEST_MESSAGE);
             let others = match self.shown.len() + self.more - 1 {
                 0 => String::new(),
                 count => format!(" and {}", counted(count, "other", "others")),
             };
-            return format!("logs:       {}: {message}; the report shows it{others}\n", first.heading);
+            return format!("{LABEL}{}: {message}; the report shows it{others}\n", first.heading);
         }
 
         let mut text = String::new();

@@ -12,7 +12,8 @@ use crate::check::analyze::Analysis;
 use crate::report::junit::{self, Case, Outcome, Suite};
 use crate::report::page::ReportPage;
 use crate::report::{promises, text};
-use crate::spec::command;
+use crate::check::scenario::Names;
+use crate::spec::{command, scenario};
 use crate::store::observations::Observations;
 use crate::store::run_directory::{RunDirectory, TestFile};
 use crate::store::{clocks, files, needed_faults};
@@ -20,7 +21,7 @@ use checkers::{Anomaly, Verdict};
 use cluster::HarnessError;
 use history::History;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The name of the report page in the run directory.
 pub const PAGE: &str = "report.html";
@@ -146,17 +147,19 @@ fn write_page(
 /// Collects what the report page shows besides the history and the verdict. The sources are the run directory
 /// and the configuration `test`.
 pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
-    let reproduce = if test.reproduce.is_empty() {
-        None
-    } else {
-        Some(format!("tribunal {}", command::quote_for_shell(&test.reproduce)))
-    };
+    // The page carries the scenario, so its command names no directory of this machine.
+    let mut words = test.reproduce.clone();
+    for word in words.iter_mut().filter(|word| Path::new(word).ends_with(scenario::FILE)) {
+        scenario::FILE.clone_into(word);
+    }
+    let reproduce = (!words.is_empty()).then(|| format!("tribunal {}", command::quote_for_shell(&words)));
+    let shown = Names::of(&run.path, test);
     // `expect` is the consistency model to check. A workload that supports only one model has no name for it.
     let level = test.expect.clone().filter(|level| level != workloads::SINGLE_LEVEL);
     ReportPage {
         title: test.title(),
         facts: vec![
-            ("nodes", text::node_names(test).unwrap_or_else(|| test.nodes.to_string())),
+            ("nodes", text::node_names(&shown.nodes).unwrap_or_else(|| test.nodes.to_string())),
             ("clients", test.concurrency.to_string()),
             ("seed", test.seed.to_string()),
             ("checked for", level.unwrap_or_else(|| "all rules of the workload".to_owned())),
@@ -165,6 +168,7 @@ pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
         ],
         reproduce,
         names: test.application.nodes.clone(),
+        shown,
         clients: Some(test.concurrency),
         retry: test.retry,
         leader_name: leader_name(&test.system),

@@ -4,7 +4,7 @@ use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::check_file::CheckedFile;
 use crate::check::fault_results::{FaultAttempt, FaultCounts, FaultResult, counts_by_label};
 use crate::check::promises;
-use crate::check::scenario::split_likely_mistake;
+use crate::check::scenario::{self, Names, split_likely_mistake};
 use crate::report::anomaly_plots::Plot;
 use crate::report::cause_in_words::CauseInWords;
 use crate::report::count::counted;
@@ -14,6 +14,7 @@ use crate::report::panics::Panics;
 use crate::report::{fault_words, results};
 use crate::spec::command;
 use crate::spec::rules::OF_COMMAND;
+use crate::store::needed_faults::NeededFaults;
 use crate::store::observations::Observations;
 use crate::store::run_directory::TestFile;
 use checkers::{Anomaly, Report, Verdict, own_model};
@@ -47,15 +48,17 @@ pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String
         "none" => "swarm: this seed injects no faults\n".to_owned(),
         list => format!("swarm: this seed injects {list}, about every {interval} ms\n"),
     };
-    let names = node_names(file).map(|names| format!("nodes: {names}\n")).unwrap_or_default();
+    let names = node_names(&file.application.nodes).map(|names| format!("nodes: {names}\n")).unwrap_or_default();
+    let clients = match file.spec() {
+        Some(spec) if spec.scenario.is_some() && file.workload == workloads::own::NONE => String::new(),
+        _ => format!(", {}, workload {}", counted(file.concurrency, "client", "clients"), file.workload),
+    };
 
     format!(
-        "{}{bug} on {}{place}{auto_reason}: {}, {}, workload {}, seed {}\n{names}{swarm}run directory: {}\n",
+        "{}{bug} on {}{place}{auto_reason}: {}{clients}, seed {}\n{names}{swarm}run directory: {}\n",
         file.system,
         file.target,
         counted(file.nodes, "node", "nodes"),
-        counted(file.concurrency, "client", "clients"),
-        file.workload,
         file.seed,
         path.display()
     )
@@ -63,9 +66,9 @@ pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String
 
 /// Returns the names of the nodes with their numbers, which plans, folders and evidence have; `None` if they
 /// have no roles.
-pub fn node_names(file: &TestFile) -> Option<String> {
+pub fn node_names(nodes: &[String]) -> Option<String> {
     let mut names = Vec::new();
-    for (name, id) in file.application.nodes.iter().zip(1_u16..) {
+    for (name, id) in nodes.iter().zip(1_u16..) {
         names.push(if *name == format!("n{id}") { name.clone() } else { format!("{name} (n{id})") });
     }
     if names.is_empty() { None } else { Some(names.join(", ")) }
@@ -80,8 +83,8 @@ pub fn summary(
     path: &Path,
 ) -> String {
     let sources = Sources { analysis, history, observations, run: Some(path) };
-    let mut page = history::naming::with_nodes(&file.application.nodes, || {
-        let panics = Panics::of(sources).text(analysis.verdict);
+    let mut page = Names::of(path, file).apply(|| {
+        let panics = Panics::of(sources).text();
         result_of_run(analysis, file, &panics) + &cause(sources).unwrap_or_default()
     });
     if !file.reproduce.is_empty() {
@@ -107,7 +110,8 @@ pub fn summary(
     if analysis.verdict == Verdict::Invalid
         && let Some(spec) = file.spec()
     {
-        let next = if spec.operations.is_none() {
+        let is_shrunk = spec.operations.is_some() || NeededFaults::read(path).is_some_and(|needed| needed.is_shrunk);
+        let next = if !is_shrunk {
             "shrink"
         } else if spec.on.properties().replays_exactly {
             "replay --cause"
@@ -262,6 +266,8 @@ fn summary_text(
         counts.iter().map(|(count, name)| format!("{} {name}", with_separators(*count))).collect();
     if tally.calls == 0 && analysis.reports.iter().any(|report| report.checker.contains(OF_COMMAND)) {
         page.push_str("\noperations: none of Tribunal's own, because the command is the load\n");
+    } else if tally.calls == 0 && analysis.reports.iter().any(|report| report.checker == scenario::NAME) {
+        page.push('\n');
     } else {
         let _ = writeln!(page, "\noperations: {} ({})", with_separators(tally.calls), counts.join(", "));
     }
@@ -293,7 +299,8 @@ fn summary_text(
     for report in of_checkers.iter().filter(|report| report.checker == own_model::NAME) {
         push_measures(&mut page, report, &own_model::REMARKS);
     }
-    if analysis.verdict == Verdict::Valid {
+    let are_panics_brief = panics.starts_with(super::panics::LABEL);
+    if are_panics_brief {
         page.push_str(panics);
     }
 
@@ -304,10 +311,10 @@ fn summary_text(
             None => push_anomalies(&mut page, report, analysis, SHOWN_ANOMALIES, &[]),
         }
     }
-    if analysis.verdict != Verdict::Valid {
+    if !are_panics_brief {
         page.push_str(panics);
     }
-    if let Some((_, mistake)) = analysis.reports.iter().find_map(split_likely_mistake) {
+    if let Some(mistake) = scenario::likely_mistake(&analysis.reports) {
         let _ = writeln!(page, "Likely mistake: {mistake}.\n");
     }
     // The failures of a suite are all that its author looks for, and they should fit on one screen.

@@ -14,7 +14,7 @@ use crate::spec::rules::OF_COMMAND;
 use checkers::{Budget, Report, Verdict};
 use cluster::HarnessError;
 use history::History;
-use history::naming::with_nodes;
+use crate::check::scenario::Names;
 use std::fs;
 use std::sync::atomic::AtomicBool;
 use systems::SystemSpec;
@@ -44,13 +44,14 @@ pub(super) fn check(
     set_aside_leftovers(context, &mut custom, &history, reporter, stop);
     set_aside_usual_retries(context, &mut custom, reporter, stop);
     mask_reports(&mut custom);
-    let built_in = with_nodes(&file.application.nodes, || context.resolved.check(&history));
+    let names = Names::of(&context.files.directory.path, &file);
+    let built_in = names.apply(|| context.resolved.check(&history));
     let torn = context.files.store_checks(&custom, &file, &mut history, reporter).or(torn);
     if context.files.mask_secrets(reporter) && context.files.overflow().is_none() {
         history = context.files.read_history()?.0;
     }
 
-    let analysis = with_nodes(&file.application.nodes, || {
+    let analysis = names.apply(|| {
         let mut reports = [custom, built_in?].concat();
         mask_reports(&mut reports);
         let analysis = rules::analysis(reports, &context.files.directory, &file, &history);

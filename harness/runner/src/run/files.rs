@@ -14,7 +14,7 @@ use crate::spec::{Faults, operations, passwords, scenario};
 use crate::store::history_sink::HistorySink;
 use crate::store::live_secrets::LiveSecrets;
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
-use crate::store::{masking, scripts};
+use crate::store::{files, masking, scripts};
 use checkers::Report;
 use cluster::HarnessError;
 use history::History;
@@ -145,6 +145,13 @@ impl RunFiles {
 
     /// Masks the secrets in the files of the run. Returns whether its history may have changed.
     pub fn mask_secrets(&mut self, reporter: &mut dyn Reporter) -> bool {
+        if let Some(text) = files::optional(files::read_text(&self.directory.path, scenario::FILE))
+            && let hidden = self.secrets.hidden_in_scenario(&text)
+            && hidden != text
+            && let Err(error) = self.directory.write_unmasked(scenario::FILE, hidden.as_bytes())
+        {
+            reporter.warning(&error.to_string());
+        }
         let masked = masking::mask(&self.directory, &self.secrets);
         self.idle_warden = IdleWarden(None);
         self.live_secrets = None;

@@ -17,6 +17,7 @@ use crate::report::sequence::{self, Sequence, Traffic};
 use crate::spec::rules::OF_COMMAND;
 use crate::store::files;
 use crate::store::observations::Observations;
+use crate::check::scenario::Names;
 use checkers::Anomaly;
 use cluster::{Activity, HarnessError, Traced};
 use history::{Event, History, NodeId, Phase, Time};
@@ -55,7 +56,8 @@ impl RunResult {
             }
             Sequence::of(anomaly, &trace, sources)
         });
-        let Some(drawn) = drawn else { return Ok(()) };
+        let Some(mut drawn) = drawn else { return Ok(()) };
+        drawn.rename(&Names::of(&run_directory.path, &self.file));
         run_directory.write_json(sequence::FILE, &drawn)?;
         run_directory.write(sequence::TEXT_FILE, format!("{}\n\n{drawn}", anomaly.story).as_bytes())
     }

@@ -383,13 +383,7 @@ impl Rules {
                 "needs a name of letters, digits and hyphens that no workload of Tribunal has".to_owned()
             );
         }
-        let Some(workload) = self.workloads.get(name) else { return Ok(()) };
-        workload.check()?;
-        if !self.checks.iter().any(|check| check.applies_to(name)) {
-            let why = "has no rule, so no run could be invalid: add a [[check]] (docs/reference/checks.md)";
-            return Err(why.to_owned());
-        }
-        Ok(())
+        self.workloads.get(name).map_or(Ok(()), |workload| workload.check())
     }
 
     fn validate_check(&self, check: &Check, earlier: &[Check]) -> Result<(), String> {

@@ -98,6 +98,7 @@ fn named_workload(
         return Ok((super::api::workload(api, spec, definition, last_writes, rng)?, SINGLE_LEVEL));
     }
     if rules.workload(name).is_some() || history::typed::name(name) == own::NONE {
+        check_rules(name, spec, system, &rules)?;
         return Ok((custom_workload(spec, name, rules, &settings, &rng)?, SINGLE_LEVEL));
     }
     if programs::definition(system).is_some() {
@@ -115,6 +116,22 @@ fn named_workload(
         None => entry.level(claimed_level(spec, system, entry)?)?,
     };
     Ok((entry.workload(&settings, Some(level), rng)?, level))
+}
+
+/// Refuses a test without a scenario in which nothing could be invalid. A scenario has its expectations.
+fn check_rules(workload: &str, spec: &TestSpec, system: &SystemSpec, rules: &Rules) -> Result<(), String> {
+    let application = system.application();
+    match rules.workload(workload) {
+        _ if spec.scenario.is_some() => Ok(()),
+        Some((name, _)) if !rules.checks.iter().any(|check| check.applies_to(name)) => {
+            Err("it has no rule, so no run could be invalid: add a [[check]] (docs/reference/checks.md)".to_owned())
+        }
+        None if application.has_client && !application.has_workload && spec.command.is_empty() => Err(
+            "[guarantees] is empty; name a workload, such as register = \"linearizable\", or describe one in [workloads]"
+                .to_owned(),
+        ),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the documented consistency model, or a weaker one that allows aborts if the settings make messages
@@ -154,8 +171,8 @@ fn custom_workload(
     }
     let has_suite = rules.checks_of(spec, name).iter().any(|check| check.is_load() || check.awaits_setup());
     // `tribunal up` leaves a plan.
-    if !has_suite && !spec.faults.is_plan() {
-        let remedy = "give a command after --, or add [client] or a [[check]] with `suite` to the definition";
+    if !has_suite && !spec.faults.is_plan() && spec.scenario.is_none() {
+        let remedy = "give a command after -- or a --scenario, or add [client] or a [[check]] with `suite` to the definition";
         return Err(format!("nothing would work with the system: {remedy}"));
     }
     if spec.shapes_operations() {
@@ -249,7 +266,9 @@ pub fn default_workload(spec: &TestSpec, system: &SystemSpec, rules: &Rules) -> 
     let first = match system {
         SystemSpec::Protocol(entry) => workloads::default_workload(entry.serves).map(|entry| entry.name),
         SystemSpec::Defined(definition)
-            if !spec.command.is_empty() || !definition.application().has_client =>
+            if !spec.command.is_empty()
+                || !definition.application().has_client
+                || !definition.application().has_workload && !definition.speaks_maelstrom() =>
         {
             Some(own::NONE)
         }

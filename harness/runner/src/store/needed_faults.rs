@@ -21,6 +21,9 @@ pub struct NeededFaults {
     /// be the cause then.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub elsewhere: bool,
+    /// Whether the run is the result of shrinking, which could leave out nothing more.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_shrunk: bool,
 }
 
 impl NeededFaults {

@@ -13,8 +13,8 @@ type Module = Vec<String>;
 const IMPORTED_ONLY_BY: &[(&str, &str, &[&str])] = &[
     // The warden removes the containers of a killed run.
     ("targets/live", "platforms", &["warden"]),
-    ("targets/live", "faults", &["live_cluster", "lost_hosts"]),
-    ("targets/live", "cluster_state", &["faults", "live_cluster", "worker"]),
+    ("targets/live", "faults", &["commands", "live_cluster", "lost_hosts"]),
+    ("targets/live", "cluster_state", &["commands", "faults", "live_cluster", "worker"]),
 ];
 
 /// Collects the paths in a module that begin with `crate` or `super`. Tests do not count.

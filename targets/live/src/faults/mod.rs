@@ -28,7 +28,7 @@ mod pods;
 pub mod processes;
 mod requests;
 pub(crate) mod resource_limits;
-mod silence;
+pub(crate) mod silence;
 mod tampering;
 pub(crate) mod thread_delays;
 mod thread_pauses;

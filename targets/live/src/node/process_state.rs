@@ -16,6 +16,8 @@ use tokio::time::timeout;
 pub struct ProcessState {
     /// Whether no process may be started any more, because the run is ending.
     pub refuses_starts: bool,
+    /// Whether the node begins stopped, and was not started yet.
+    pub is_withheld: bool,
     /// Whether a process is being started.
     pub starting: bool,
     /// The node's process; `None` before it is started and after it was reaped.

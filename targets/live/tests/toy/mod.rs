@@ -74,7 +74,13 @@ impl System for Toy {
     fn status(&self, address: SocketAddr) -> BoxFuture<Option<NodeStatus>> {
         Box::pin(async move {
             let leads = TcpStream::connect(address).await.ok()?.read_u8().await.ok()?;
-            Some(NodeStatus { primary: leads == 1, term: 1, clock: None, members: None })
+            Some(NodeStatus {
+                primary: leads == 1,
+                refusal_to_lead: None,
+                term: 1,
+                clock: None,
+                members: None,
+            })
         })
     }
 }

@@ -103,7 +103,8 @@ impl Definition {
 
         // Services have no named ports, so `port` is a number here.
         let number = std::mem::replace(&mut self.client.port, SERVICE_PORT.to_owned()).parse::<u16>();
-        let is_complete = self.client.role.is_some() && number.is_ok();
+        let served = self.client.role.as_ref().map(|names| names.select(self)).unwrap_or_default();
+        let is_complete = !served.is_empty() && number.is_ok();
         if self.written.contains("client") && !is_complete {
             return Err(format!(
                 "with `{key}`, [client] needs `role`, {role}, and `port`, the number of its port in the container"
@@ -112,7 +113,7 @@ impl Definition {
 
         for role in self.roles.keys() {
             let mut ports = BTreeMap::new();
-            if self.client.role.as_ref() == Some(role)
+            if served.contains(role)
                 && let Ok(number) = number
             {
                 ports.insert(SERVICE_PORT.to_owned(), number);

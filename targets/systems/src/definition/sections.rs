@@ -95,7 +95,7 @@ pub struct ClusterDefinition {
     #[serde(default)]
     pub(crate) init: Vec<String>,
     /// The role on which the probe `leader` runs; `None` for the roles that serve clients.
-    pub(crate) leader_role: Option<String>,
+    pub(crate) leader_role: Option<RoleNames>,
     /// What the disks keep in a power cut.
     #[serde(default)]
     pub(crate) disk_model: DiskModel,
@@ -191,8 +191,8 @@ pub struct ClientDefinition {
     /// The name of the port that clients connect to.
     #[serde(default = "client", deserialize_with = "typed::text")]
     pub port: String,
-    /// The role to which clients connect; `None` for all roles with the port.
-    pub(crate) role: Option<String>,
+    /// The roles to which clients connect; `None` for all roles with the port.
+    pub(crate) role: Option<RoleNames>,
     /// The Kubernetes Service through which clients connect; `None` if they connect to the nodes.
     pub(crate) service: Option<String>,
     /// How clients choose a node for an operation.
@@ -247,6 +247,36 @@ impl Files {
             Files::One(file) => std::slice::from_ref(file),
             Files::Several(files) => files,
         }
+    }
+}
+
+/// The value of a key that names roles.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(untagged, expecting = "it must be a role, or a list of roles")]
+pub(crate) enum RoleNames {
+    One(String),
+    Several(Vec<String>),
+}
+
+impl RoleNames {
+    /// Returns the roles of a definition that it names. As in a fault, `db` stands for the services db1 and
+    /// db2. An unknown name stays, for the error about it.
+    pub(crate) fn select(&self, definition: &super::Definition) -> Vec<String> {
+        let names = match self {
+            RoleNames::One(name) => std::slice::from_ref(name),
+            RoleNames::Several(names) => names,
+        };
+        let mut selected = Vec::new();
+        for name in names {
+            let alike = definition.roles.keys().filter(|role| cluster::Roles::in_name(role) == name);
+            let alike: Vec<String> = alike.cloned().collect();
+            if alike.is_empty() || alike.contains(name) {
+                selected.push(name.clone());
+            } else {
+                selected.extend(alike);
+            }
+        }
+        selected
     }
 }
 

@@ -48,16 +48,6 @@ impl Definition {
         self.check_nodes()?;
         self.check_scenarios()?;
 
-        let has_workload = !self.guarantees.workloads.is_empty()
-            || !self.application.operations.is_empty()
-            || self.application.has_api;
-        if self.application.has_client && !has_workload {
-            let example = "register = \"linearizable\"";
-            return Err(format!(
-                "[guarantees] is empty; name a workload, such as {example}, or describe one in [workloads]"
-            ));
-        }
-
         for process in &self.processes {
             check_process(process)?;
         }

@@ -62,6 +62,14 @@ impl Response {
     }
 }
 
+/// A response of which only the head was read.
+pub struct OpenResponse {
+    /// The status and the headers.
+    pub head: http::response::Parts,
+    body: Incoming,
+    has_length: bool,
+}
+
 /// An open HTTP connection. If it fails, it is not opened again, because that would hide an unknown outcome.
 pub struct HttpConnection {
     address: SocketAddr,
@@ -106,6 +114,24 @@ impl HttpConnection {
     /// later, the server may have executed the request. So it may with `InvalidData`, which means that the
     /// response exceeds a limit.
     pub async fn send(&mut self, request: Request) -> io::Result<Response> {
+        let mut response = self.begin(request).await?;
+        let mut budget = Budget::default();
+        let mut body = Vec::new();
+        while let Some(part) = self.next_part(&mut response).await? {
+            budget.take(part.len())?;
+            body.extend_from_slice(&part);
+        }
+        self.is_broken = false;
+        // Some servers close the connection after each response. Then `is_open` must not return true any
+        // more.
+        let _closed = self.requests.ready().await;
+        check_tree(&body)?;
+        let OpenResponse { head, has_length, .. } = response;
+        Ok(Response::new(head.status.as_u16(), headers_by_name(&head.headers), &body, has_length))
+    }
+
+    /// Like [`HttpConnection::send`], but returns before the body of the response has arrived.
+    pub async fn begin(&mut self, request: Request) -> io::Result<OpenResponse> {
         self.requests.ready().await.map_err(|error| io::Error::new(io::ErrorKind::NotConnected, error))?;
         let Request { method, path, headers, body } = request;
         let request =
@@ -119,13 +145,7 @@ impl HttpConnection {
         let response = self.requests.send_request(request).await;
         let (head, body) = response.map_err(|error| self.failure(error))?.into_parts();
         let has_length = body.size_hint().exact().is_some() || head.headers.contains_key(TRANSFER_ENCODING);
-        let body = self.read_body(body, has_length).await?;
-        self.is_broken = false;
-        // Some servers close the connection after each response. Then `is_open` must not return true any
-        // more.
-        let _closed = self.requests.ready().await;
-        check_tree(&body)?;
-        Ok(Response::new(head.status.as_u16(), headers_by_name(&head.headers), &body, has_length))
+        Ok(OpenResponse { head, body, has_length })
     }
 
     /// Returns whether the server has kept the connection open for another request.
@@ -133,23 +153,18 @@ impl HttpConnection {
         !self.is_broken && !self.requests.is_closed()
     }
 
-    /// Reads a body. A body without a length ends with the connection, even if the server does not end TLS
-    /// first.
-    async fn read_body(&self, mut body: Incoming, has_length: bool) -> io::Result<Vec<u8>> {
-        let mut budget = Budget::default();
-        let mut bytes = Vec::new();
-        while let Some(frame) = body.frame().await {
-            let data = match frame {
-                Ok(frame) => frame.into_data().unwrap_or_default(),
-                Err(error) if !has_length && is_end_of_connection(&error) => break,
-                Err(error) => return Err(self.failure(error)),
-            };
-            self.framing.note_body(data.len());
-            self.framing.check()?;
-            budget.take(data.len())?;
-            bytes.extend_from_slice(&data);
-        }
-        Ok(bytes)
+    /// Reads the next part of a body; `None` at its end. A body without a length ends with the connection,
+    /// even if the server does not end TLS first.
+    pub async fn next_part(&self, response: &mut OpenResponse) -> io::Result<Option<Bytes>> {
+        let data = match response.body.frame().await {
+            None => return Ok(None),
+            Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
+            Some(Err(error)) if !response.has_length && is_end_of_connection(&error) => return Ok(None),
+            Some(Err(error)) => return Err(self.failure(error)),
+        };
+        self.framing.note_body(data.len());
+        self.framing.check()?;
+        Ok(Some(data))
     }
 
     /// Converts an error of `hyper`, and names the limit if the response has exceeded one.

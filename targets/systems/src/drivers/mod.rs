@@ -22,6 +22,7 @@ mod redis;
 mod sql;
 mod tls;
 mod value_size;
+pub(crate) mod verbatim;
 mod zookeeper;
 
 pub use crate::variables::RESERVED_IN_URLS;
@@ -216,7 +217,7 @@ pub(crate) fn unknown(why: impl Display) -> Outcome {
 
 /// Returns whether the server has kept the connection open. The outcome of an operation on a closed one would
 /// be unknown, although the server never received it.
-fn is_open(stream: &TcpStream) -> bool {
+pub(crate) fn is_open(stream: &impl AsFd) -> bool {
     // `POLLRDHUP` is set once the server has shut down its side, so no ready descriptor means "open".
     let closing = PollFlags::from_bits_retain(POLLRDHUP);
     poll(&mut [PollFd::new(stream.as_fd(), closing)], PollTimeout::ZERO) == Ok(0)

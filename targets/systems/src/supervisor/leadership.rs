@@ -5,8 +5,8 @@
 
 use crate::probe::Probe;
 use crate::variables::Variables;
+use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Sender, SyncSender};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
@@ -20,7 +20,7 @@ const RESULT_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The latest result of the probe, which runs in its own thread: a node that hangs must still have a status.
 pub struct Leadership {
-    leads: Arc<AtomicBool>,
+    result: Arc<Mutex<Result<(), String>>>,
     /// Starts a probe, unless one is running. The thread drops the received sender when the probe has ended.
     demand: Option<SyncSender<Sender<()>>>,
     /// When the last probe on demand was started.
@@ -32,10 +32,13 @@ impl Leadership {
     /// Probes once now, and then at every `interval`. Without an interval, later probes run on demand.
     pub fn watch(probe: Probe, variables: Variables, interval: Option<Duration>) -> Leadership {
         let result_lifetime = if probe.command.is_some() { COMMAND_RESULT_LIFETIME } else { RESULT_LIFETIME };
-        let leads = Arc::new(AtomicBool::new(false));
+        let result = Arc::new(Mutex::new(Err(String::new())));
         let (demand, demands) = mpsc::sync_channel(0);
-        let result = Arc::clone(&leads);
-        let check = move || result.store(probe.check(&variables).is_ok(), Ordering::Relaxed);
+        let latest = Arc::clone(&result);
+        let check = move || {
+            let checked = probe.check(&variables);
+            *latest.lock() = checked;
+        };
         check();
 
         thread::spawn(move || match interval {
@@ -50,10 +53,11 @@ impl Leadership {
             },
         });
         let demand = if interval.is_none() { Some(demand) } else { None };
-        Leadership { leads, demand, demanded: Instant::now(), result_lifetime }
+        Leadership { result, demand, demanded: Instant::now(), result_lifetime }
     }
 
-    pub fn leads(&mut self) -> bool {
+    /// Returns the result of the probe, which succeeds if the node leads.
+    pub fn result(&mut self) -> Result<(), String> {
         if let Some(demand) = &self.demand
             && self.demanded.elapsed() >= self.result_lifetime
         {
@@ -63,6 +67,6 @@ impl Leadership {
                 let _ended_or_late = end.recv_timeout(RESULT_TIMEOUT);
             }
         }
-        self.leads.load(Ordering::Relaxed)
+        self.result.lock().clone()
     }
 }

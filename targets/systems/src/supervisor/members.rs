@@ -8,24 +8,14 @@ use crate::variables::{NodeVariables, Variables};
 use crate::{command, probe};
 use history::{Membership, MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};
-use std::io;
-use std::net::{SocketAddr, TcpStream};
-use std::sync::Arc;
-use std::thread;
+use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::timeout;
 
 /// How long a command may take.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a driver may take. A node without connection to the others should not delay the requests to them.
 const DRIVER_TIMEOUT: Duration = Duration::from_millis(1500);
-
-/// A request to the supervisor of a node, as one line of JSON: to change the members or, without a change, to
-/// read them. The response to a change is a `Result<(), String>`.
-/// The response to a read is a `Result<Membership, String>`.
-pub type MembersRequest = Option<MembershipChange>;
 
 /// How to read and change the members of the cluster, and which nodes can be members.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -47,43 +37,7 @@ pub struct Administrator {
 }
 
 impl Administrator {
-    /// Starts a thread that answers the requests on the connections that are sent to it.
-    ///
-    /// # Errors
-    /// If the operating system refuses.
-    pub fn start(self) -> io::Result<UnboundedSender<TcpStream>> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (sender, mut connections) = unbounded_channel();
-        let administrator = Arc::new(self);
-        let serve = async move {
-            while let Some(stream) = connections.recv().await {
-                let administrator = Arc::clone(&administrator);
-                tokio::spawn(async move {
-                    // The harness may have stopped waiting.
-                    let _gone = administrator.respond(stream).await;
-                });
-            }
-        };
-        thread::Builder::new().name("members".to_owned()).spawn(move || runtime.block_on(serve))?;
-        Ok(sender)
-    }
-
-    /// Answers the request on a connection, if there is one: most connections only receive the node's status.
-    async fn respond(&self, stream: TcpStream) -> io::Result<()> {
-        stream.set_nonblocking(true)?;
-        let mut stream = BufReader::new(tokio::net::TcpStream::from_std(stream)?);
-        let mut line = String::new();
-        if stream.read_line(&mut line).await? == 0 {
-            return Ok(());
-        }
-        let response = match serde_json::from_str::<MembersRequest>(&line)? {
-            Some(change) => serde_json::to_string(&self.within_limit(self.change(change)).await),
-            None => serde_json::to_string(&self.within_limit(self.read()).await),
-        };
-        stream.write_all((response? + "\n").as_bytes()).await
-    }
-
-    async fn within_limit<T>(&self, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    pub async fn within_limit<T>(&self, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
         let (limit, what) = match self.spec.definition.driver {
             Some(_) => (DRIVER_TIMEOUT, "the system's interface for members"),
             None => (COMMAND_TIMEOUT, "the command in [members]"),
@@ -94,7 +48,7 @@ impl Administrator {
         }
     }
 
-    async fn read(&self) -> Result<Membership, String> {
+    pub async fn read(&self) -> Result<Membership, String> {
         let MembersSpec { definition, nodes } = &self.spec;
         let mut members = Membership::default();
         match &definition.driver {
@@ -124,7 +78,7 @@ impl Administrator {
         if members.voters.is_empty() { Err("no node is among the members".to_owned()) } else { Ok(members) }
     }
 
-    async fn change(&self, change: MembershipChange) -> Result<(), String> {
+    pub async fn change(&self, change: MembershipChange) -> Result<(), String> {
         let (MembershipChange::Add(node) | MembershipChange::Remove(node)) = change;
         let subject = self.spec.nodes.iter().find(|known| known.id == node.0);
         let subject = subject.ok_or_else(|| format!("there is no node {node}"))?;
@@ -176,8 +130,6 @@ fn is_part_of_word(character: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::{BufRead, Write};
-    use std::net::TcpListener;
 
     fn node(id: u16) -> NodeVariables {
         NodeVariables::at(id, [10, 0, 0, id as u8])
@@ -192,34 +144,26 @@ mod tests {
         assert_eq!(members("[rabbit@n3,'kv-n4',n5.local]"), [3]);
     }
 
-    /// Sends a request to an administrator with these commands, as the harness does, and returns the
-    /// response.
-    fn ask(commands: &str, request: &str) -> String {
+    fn administrator(commands: &str) -> Administrator {
         let variables = Variables { home: "/".into(), ..Variables::of_first(vec![node(1)]) };
         let spec =
             MembersSpec { definition: toml::from_str(commands).unwrap(), nodes: vec![node(1), node(4)] };
-        let clients = "127.0.0.1:1".parse().unwrap();
-        let connections = Administrator { spec, variables, clients }.start().unwrap();
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mut stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        connections.send(listener.accept().unwrap().0).unwrap();
-        writeln!(stream, "{request}").unwrap();
-        let mut response = String::new();
-        std::io::BufReader::new(stream).read_line(&mut response).unwrap();
-        response.trim_end().to_owned()
+        Administrator { spec, variables, clients: "127.0.0.1:1".parse().unwrap() }
     }
 
-    #[test]
-    fn commands_read_and_change_the_members() {
-        let commands = r#"
+    #[tokio::test]
+    async fn commands_read_and_change_the_members() {
+        let members = administrator(
+            r#"
             list = ["sh", "-c", "echo {{ name }} and n4 in $PWD"]
             add = ["test", "{{ node.name }} of {{ name }}", "=", "n4 of n1"]
-            remove = ["sh", "-c", "echo {{ node.ip }} stores data >&2; exit 3"]"#;
-        assert_eq!(ask(commands, "null"), r#"{"Ok":{"version":0,"voters":[1,4],"learners":[]}}"#);
-        assert_eq!(ask(commands, r#"{"Add":4}"#), r#"{"Ok":null}"#);
-        let refused = ask(commands, r#"{"Remove":4}"#);
-        assert!(refused.contains("10.0.0.4 stores data") && refused.starts_with(r#"{"Err""#), "{refused}");
-        let silent = ask("list = [\"true\"]\nremove = [\"true\"]", "null");
+            remove = ["sh", "-c", "echo {{ node.ip }} stores data >&2; exit 3"]"#,
+        );
+        assert_eq!(members.read().await.unwrap().voters, [NodeId(1), NodeId(4)]);
+        assert_eq!(members.change(MembershipChange::Add(NodeId(4))).await, Ok(()));
+        let refused = members.change(MembershipChange::Remove(NodeId(4))).await.unwrap_err();
+        assert!(refused.contains("10.0.0.4 stores data"), "{refused}");
+        let silent = administrator("list = [\"true\"]\nremove = [\"true\"]").read().await.unwrap_err();
         assert!(silent.contains("neither the name nor the address"), "{silent}");
     }
 }

@@ -5,6 +5,7 @@
 //! harness sends them to the whole process tree.
 
 mod container;
+mod control;
 mod journal;
 mod leadership;
 mod members;
@@ -18,13 +19,15 @@ mod working_directory;
 pub(crate) use crate::assertions::VARIABLE as ASSERTIONS_VARIABLE;
 pub use crate::probe::Probe;
 pub use container::commands as test_commands;
-pub use members::{MembersRequest, MembersSpec};
+pub use members::MembersSpec;
 pub(crate) use start_commands::start_commands;
 pub use unit::{UnitArgs, run as run_unit};
 
+use crate::commands::remote::Key;
 use crate::definition::sections::Process;
 use crate::variables::Variables;
 use crate::{command, outside_files};
+use control::{ControlPort, Jobs};
 use leadership::Leadership;
 use linux::clock::{ClockObserver, clock_handler};
 use linux::disk::{sync_handler, sync_lossy_disk};
@@ -40,15 +43,15 @@ use sha1::{Digest, Sha1};
 use signal_hook::consts::{SIGCHLD, SIGTERM};
 use signal_hook::iterator::Signals;
 use std::fs;
-use std::io::{self, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::io;
+use std::net::SocketAddr;
 use std::os::unix::fs::chown;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, sleep};
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 use unit::SystemdUnit;
 use user::User;
@@ -95,6 +98,10 @@ pub struct NodeSpec {
     pub control_port: u16,
     /// The file to which the supervisor writes the node's addresses when the node is ready.
     pub ready: PathBuf,
+    /// The key of orders to run the commands of a scenario; `None` if the run has none.
+    pub(crate) key: Option<Key>,
+    /// Whether no process is started, and only one such command is run.
+    pub is_idle: bool,
 }
 
 /// The status of a node, which its supervisor sends as one line of JSON to each connection on the control
@@ -103,6 +110,8 @@ pub struct NodeSpec {
 pub(crate) struct SupervisorStatus {
     /// Whether the node is the leader.
     pub leader: bool,
+    /// What the probe `leader` has got, if it has failed.
+    pub refusal_to_lead: Option<String>,
     /// What the clocks of the node's processes show: the time since 1970 and the monotonic time, in
     /// nanoseconds. `None` if the clocks were changed, and no process has read them since.
     pub clocks: Option<(i64, i64)>,
@@ -259,6 +268,15 @@ impl NodeSpec {
         registered.map_err(|error| format!("cannot handle SIGTERM: {error}"))?;
         self.forget_earlier_membership()?;
 
+        let (port, jobs) = self.open_for_commands(&lease)?.unzip();
+        if let Some(jobs) = jobs {
+            if self.is_idle {
+                return self.run_while_stopped(jobs);
+            }
+            let node = self.clone();
+            jobs.run_all(move |words| node.command_of_user(words));
+        }
+
         let started = Instant::now();
         let mut running = RunningProcesses::default();
         for process in &self.processes {
@@ -281,11 +299,7 @@ impl NodeSpec {
             };
             clocks.push(ClockObserver::new(unit_pid.unwrap_or(child.id()).cast_signed()));
         }
-        let ip = self.variables.node.ip;
-        let ready = self.ready.display();
-        self.announce(clocks, lease, started).map_err(|error| {
-            format!("cannot listen on {ip} for Tribunal's own requests, or write {ready}: {error}")
-        })?;
+        self.announce(port, clocks, &lease, started)?;
 
         let mut signals =
             Signals::new([SIGCHLD, SIGTERM]).map_err(|error| format!("cannot handle SIGCHLD: {error}"))?;
@@ -293,6 +307,39 @@ impl NodeSpec {
             await_signal(&mut signals);
         }
         Ok(self.stop_processes(&mut running, &stop))
+    }
+
+    fn open_port(&self, lease: &Lease, orders: Option<control::Orders>) -> Result<ControlPort, String> {
+        let address = SocketAddr::new(self.variables.node.ip, self.control_port);
+        ControlPort::open(address, lease.clone(), self.members.is_some(), orders)
+            .map_err(|error| format!("cannot listen on {address} for Tribunal's own requests: {error}"))
+    }
+
+    /// Opens the control port if the run has commands, which a node may need before it gets ready.
+    fn open_for_commands(&self, lease: &Lease) -> Result<Option<(ControlPort, Jobs)>, String> {
+        let Some(key) = self.key else { return Ok(None) };
+        let (orders, jobs) = control::orders(key);
+        Ok(Some((self.open_port(lease, Some(orders))?, jobs)))
+    }
+
+    /// Runs one command of the user on a node that is stopped, and returns the exit code of the supervisor.
+    fn run_while_stopped(&self, jobs: Jobs) -> Result<u8, String> {
+        for process in &self.processes {
+            if !self.start_marker(process).exists() {
+                self.write_files(process)?;
+                self.create_directories(process)?;
+            }
+        }
+        jobs.run_first(|words| self.command_of_user(words));
+        Ok(0)
+    }
+
+    /// Returns a command of a scenario. It has the user and the environment of the node's first process.
+    fn command_of_user(&self, words: &[String]) -> Result<Command, String> {
+        let first = self.processes.first().ok_or("the node has no process")?;
+        let mut command = self.command_with_words(first, words)?;
+        command.current_dir(&self.variables.home);
+        Ok(command)
     }
 
     /// Empties the data directory if the node has rejoined the cluster since its last start, or if a backup
@@ -362,14 +409,7 @@ impl NodeSpec {
             self.write_files(process)?;
         }
 
-        self.change_owner(process, &self.variables.data)?;
-        let temporary = dir.join(TEMPORARY);
-        fs::create_dir_all(&temporary)
-            .map_err(|error| format!("cannot create {}: {error}", temporary.display()))?;
-        self.change_owner(process, &temporary)?;
-        if process.directory.is_some() {
-            self.create_working_directory(process)?;
-        }
+        self.create_directories(process)?;
         if first && !process.setup.is_empty() {
             self.set_up(process)?;
         }
@@ -388,6 +428,19 @@ impl NodeSpec {
         self.command(process, command)?
             .spawn()
             .map_err(|error| self.start_error(process, &command[0], &error))
+    }
+
+    /// Creates the directories that a process needs, and gives them to its user.
+    fn create_directories(&self, process: &Process) -> Result<(), String> {
+        self.change_owner(process, &self.variables.data)?;
+        let temporary = self.variables.dir.join(TEMPORARY);
+        fs::create_dir_all(&temporary)
+            .map_err(|error| format!("cannot create {}: {error}", temporary.display()))?;
+        self.change_owner(process, &temporary)?;
+        if process.directory.is_some() {
+            self.create_working_directory(process)?;
+        }
+        Ok(())
     }
 
     /// Writes the `files` of a process into the directory of the node.
@@ -474,8 +527,11 @@ impl NodeSpec {
     }
 
     fn command(&self, process: &Process, command: &[String]) -> Result<Command, String> {
-        let command = working_directory::words(process, command, &self.variables)?;
-        let (program, args) = command.split_first().ok_or("there is no command")?;
+        self.command_with_words(process, &working_directory::words(process, command, &self.variables)?)
+    }
+
+    fn command_with_words(&self, process: &Process, words: &[String]) -> Result<Command, String> {
+        let (program, args) = words.split_first().ok_or("there is no command")?;
         let mut command = Command::new(program);
         command.args(args).current_dir(working_directory::of(process, &self.variables)?).stdin(Stdio::null());
         command.env_remove(cluster::TASK_VARIABLE);
@@ -561,18 +617,27 @@ impl NodeSpec {
         Ok(true)
     }
 
-    /// Announces the addresses, and reports the status from now on. `clocks` are those of the node's
-    /// processes.
-    fn announce(&self, mut clocks: Vec<ClockObserver>, lease: Lease, started: Instant) -> io::Result<()> {
-        let ip = self.variables.node.ip;
-        let listener = TcpListener::bind(SocketAddr::new(ip, self.control_port))?;
-        // Not every role has a port for clients.
-        let clients = self.variables.address(&self.client_port).unwrap_or(listener.local_addr()?);
-        let addresses = NodeAddresses { peers: clients, clients, control: listener.local_addr()? };
-        let administrator = match self.members.clone() {
-            Some(spec) => Some(Administrator { spec, variables: self.variables.clone(), clients }.start()?),
-            None => None,
+    /// Announces the addresses, and reports the status from now on. `port` is the control port if it is open
+    /// already, and `clocks` are those of the node's processes.
+    fn announce(
+        &self,
+        port: Option<ControlPort>,
+        mut clocks: Vec<ClockObserver>,
+        lease: &Lease,
+        started: Instant,
+    ) -> Result<(), String> {
+        let port = match port {
+            Some(port) => port,
+            None => self.open_port(lease, None)?,
         };
+        // Not every role has a port for clients.
+        let clients = self.variables.address(&self.client_port).unwrap_or(port.address);
+        let addresses = NodeAddresses { peers: clients, clients, control: port.address };
+        let administrator = self.members.clone().map(|spec| Administrator {
+            spec,
+            variables: self.variables.clone(),
+            clients,
+        });
 
         // In the simulator, regular probes would be most of the node's work.
         let interval = if is_inside() { None } else { Some(PROBE_INTERVAL) };
@@ -583,29 +648,20 @@ impl NodeSpec {
         } else {
             Some(outside_files::watch(&self.variables, &self.processes, started.elapsed()))
         };
-        thread::spawn(move || {
-            for stream in listener.incoming() {
-                lease.renew();
-                let leader = leadership.as_mut().is_some_and(Leadership::leads);
-                let times = clocks.iter_mut().find_map(ClockObserver::times);
-                let clocks = times.map(|times| (times.wall_ns, times.monotonic_ns));
-                let outside = outside.as_ref().map(|report| report.lock().clone());
-                let status = SupervisorStatus { leader, clocks, outside };
-                let line = serde_json::to_string(&status).unwrap_or_default() + "\n";
-                // The harness may have stopped waiting.
-                let Ok(mut stream) = stream else { continue };
-                let sent = stream.write_all(line.as_bytes());
-                if let (Ok(()), Some(administrator)) = (sent, &administrator) {
-                    // The harness may send a membership request on this connection. The send cannot fail,
-                    // because the receiver lives as long as this process.
-                    let _sent = administrator.send(stream);
-                }
-            }
+        let status = Box::new(move || {
+            let probed = leadership.as_mut().map(Leadership::result);
+            let leader = probed == Some(Ok(()));
+            let times = clocks.iter_mut().find_map(ClockObserver::times);
+            let clocks = times.map(|times| (times.wall_ns, times.monotonic_ns));
+            let outside = outside.as_ref().map(|report| report.lock().clone());
+            SupervisorStatus { leader, refusal_to_lead: probed.and_then(Result::err), clocks, outside }
         });
+        port.set_ready(status, administrator);
+
         // The rename is atomic, so the harness never reads a partial file.
         let new = self.ready.with_extension("new");
-        fs::write(&new, addresses.to_string())?;
-        fs::rename(new, &self.ready)
+        let written = fs::write(&new, addresses.to_string()).and_then(|()| fs::rename(new, &self.ready));
+        written.map_err(|error| format!("cannot write {}: {error}", self.ready.display()))
     }
 
     /// Stops the processes that are still running, and returns the exit code of the node.

@@ -73,7 +73,10 @@ impl Steps {
         for (written, number) in self.text.lines().zip(1..) {
             let is_longer = longer.pauses.contains(&number) || longer.delay == Some(number);
             match self.line(number as usize) {
-                Some(line) if is_longer => text += &line.lengthened(longer.by),
+                Some(line) if is_longer => {
+                    text += &written[..written.len() - written.trim_start().len()];
+                    text += &line.lengthened(longer.by);
+                }
                 _ => text += written,
             }
             text.push('\n');

@@ -1,7 +1,7 @@
 //! The file in which a team lists the findings that it knows, so that a sweep fails only for others.
 //!
 //! An [`Entry`] *explains* a symptom of a run if the system is the same, the symptom matches one of its
-//! patterns or their families, and the run had all faults that the entry `needs`. A run is *excused* if each
+//! patterns or their families, and the run had the entry's `scenario` and all faults that it `needs`. A run is *excused* if each
 //! of its symptoms is explained. An entry stops explaining anything once its stored run passes (`retry.rs`),
 //! and does not explain runs that are far more frequent than it was (`frequency.rs`).
 
@@ -12,6 +12,7 @@ use cluster::HarnessError;
 use formats::read_text;
 use history::wildcards::matches_pattern;
 use runner::check::signs::{GROUPS_OF_FAULTS, HOLD_AT, family, is_exit};
+use runner::spec::scenario::variations;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,6 +20,8 @@ use toml::Spanned;
 
 /// The file in the working directory that is read unless another is named.
 pub const FILE: &str = "known-findings.toml";
+/// The `scenario` of a finding in runs with random faults.
+pub const NO_SCENARIO: &str = "none";
 const MAX_BYTES: u64 = 16 << 20;
 /// The largest plausible number of runs of a sweep.
 const MAX_RUNS: u32 = 100_000_000;
@@ -33,6 +36,8 @@ pub struct Entry {
     pub symptoms: Vec<String>,
     /// The faults that a run must have had. It is never optional, so that a lost line cannot widen an entry.
     pub needs: Vec<String>,
+    /// The classic scenario whose runs it explains, or [`NO_SCENARIO`]. Without it, any run may have it.
+    pub scenario: Option<String>,
     /// Where the only fault of its smallest run meets the bug.
     pub place: Option<String>,
     /// A `bug.tribunal` that shows it.
@@ -97,6 +102,11 @@ fn matches_whole_checker(symptom: &str) -> bool {
 /// Returns whether a need names the place of a hold, or one kind or group of faults.
 fn names_one_fault(need: &str) -> bool {
     need.starts_with(HOLD_AT) || (!need.is_empty() && !need.contains([' ', ',', ':', '*']))
+}
+
+/// Returns the classic scenarios whose steps a test has taken, or else [`NO_SCENARIO`].
+pub fn scenarios_of(line: &TestLine) -> impl Iterator<Item = &str> {
+    variations::originals(line.classic.as_deref().unwrap_or(NO_SCENARIO))
 }
 
 /// The contents of the file.
@@ -191,8 +201,8 @@ impl Entry {
     }
 
     pub fn is_same(&self, other: &Entry) -> bool {
-        (&self.reason, &self.system, &self.symptoms, &self.needs)
-            == (&other.reason, &other.system, &other.symptoms, &other.needs)
+        (&self.reason, &self.system, &self.symptoms, &self.needs, &self.scenario)
+            == (&other.reason, &other.system, &other.symptoms, &other.needs, &other.scenario)
     }
 
     /// Returns whether it lists a symptom, or has another of the same family.
@@ -218,6 +228,7 @@ impl Entry {
             && (self.has(symptom)
                 || self.has_earlier_name(line, symptom)
                 || self.has_consequence(line, symptom))
+            && self.scenario.as_deref().is_none_or(|own| scenarios_of(line).any(|other| other == own))
             && !self.exceeded_by.contains(&line.test)
             && self.needs.iter().all(|need| line.signs.had(need))
     }

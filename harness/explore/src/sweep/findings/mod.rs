@@ -5,7 +5,7 @@
 //! threads. [`Triage::findings`] takes these steps:
 //!
 //! * It leaves out the symptoms that a known finding explains.
-//! * It groups the runs by their verdict, their system and the family of their symptoms.
+//! * It groups the runs by their verdict, their system, the family of their symptoms and their scenario.
 //! * It merges each family that is only a consequence of another family into that one.
 //! * It splits a group if its shrunk runs have different needs.
 //! * It joins the findings of a system whose shrunk runs have their fault at the same place.
@@ -17,7 +17,7 @@ mod smallest;
 
 use crate::Conclusion;
 use crate::sweep::results::{self, TestLine};
-use known::{Entry, Known};
+use known::{Entry, Known, scenarios_of};
 use runner::check::signs::{HOLD_AT, family, is_exit, masked};
 use runner::store::files;
 use serde::{Deserialize, Serialize};
@@ -87,6 +87,8 @@ pub struct Finding<'r> {
     /// The symptoms of these runs, the most frequent first.
     pub symptoms: Vec<&'r str>,
     pub smallest: Option<Smallest<'r>>,
+    /// The scenario of its runs. It is `None` for an exit, whose message tells its bug in any scenario.
+    scenario: Option<&'r str>,
 }
 
 /// The smallest run of a finding.
@@ -118,7 +120,11 @@ impl State {
 
 impl Finding<'_> {
     pub fn name(&self) -> String {
-        format!("{}: {}", self.runs[0].subject.name(), self.symptoms[0])
+        let name = format!("{}: {}", self.runs[0].subject.name(), self.symptoms[0]);
+        match self.scenario {
+            Some(scenario) if scenario != known::NO_SCENARIO => format!("{name}, in {scenario}"),
+            _ => name,
+        }
     }
 
     pub fn conclusion(&self) -> Conclusion {
@@ -146,6 +152,7 @@ impl Finding<'_> {
                 .smallest
                 .as_ref()
                 .map_or(Vec::new(), |smallest| smallest.needs.iter().cloned().collect()),
+            scenario: self.scenario.map(str::to_owned),
             place: self.place().cloned(),
             run: None,
             seen: of.map(|of| frequency::Seen::of(&self.runs, of)),
@@ -280,7 +287,19 @@ impl Triage {
             )
         });
 
-        // The key is the verdict, the subject and the family.
+        // Two scenarios in a row count for the one that has also failed alone.
+        let failed_alone: BTreeSet<_> = lines
+            .iter()
+            .filter(|line| line.verdict == Conclusion::Invalid && scenarios_of(line).count() == 1)
+            .flat_map(|line| scenarios_of(line).map(|scenario| (line.subject.name(), scenario)))
+            .collect();
+        let scenario_of = |line: &'r TestLine, symptom: &str| {
+            let has_failed = |scenario: &&str| failed_alone.contains(&(line.subject.name(), *scenario));
+            let scenario = scenarios_of(line).find(has_failed).or_else(|| scenarios_of(line).last());
+            scenario.filter(|_| line.verdict == Conclusion::Invalid && !is_exit(symptom))
+        };
+
+        // The key is the verdict, the subject, the family and the scenario.
         let mut groups = BTreeMap::<_, FamilyRuns<'r>>::new();
         for (index, line) in lines.iter().enumerate() {
             let is_invalid = line.verdict == Conclusion::Invalid;
@@ -289,21 +308,23 @@ impl Triage {
                     continue;
                 }
                 let family = if is_invalid { family(symptom).to_owned() } else { masked(symptom, &[]) };
-                let runs = groups.entry((line.verdict.to_string(), line.subject.name(), family)).or_default();
-                runs.entry(index).or_default().push(symptom);
+                let key = (line.verdict.to_string(), line.subject.name(), family, scenario_of(line, symptom));
+                groups.entry(key).or_default().entry(index).or_default().push(symptom);
             }
         }
 
         let groups = with_consequences(groups.into_values().collect(), &lines).into_iter();
         let mut all = by_places(groups.flat_map(|runs| {
-            self.by_needs(runs.into_iter().map(|(index, symptoms)| (lines[index], symptoms)).collect())
+            let runs: Vec<_> = runs.into_iter().map(|(index, symptoms)| (lines[index], symptoms)).collect();
+            let scenario = runs.first().and_then(|(line, symptoms)| scenario_of(line, symptoms[0]));
+            self.by_needs(runs, scenario)
         }));
         all.sort_by_key(|finding| (finding.conclusion() != Conclusion::Invalid, Reverse(finding.runs.len())));
         all
     }
 
     /// Splits the runs of one family where their smallest runs need different faults.
-    fn by_needs<'r>(&'r self, mut runs: Vec<(&'r TestLine, Vec<&'r str>)>) -> Vec<Finding<'r>> {
+    fn by_needs<'r>(&'r self, mut runs: Vec<(&'r TestLine, Vec<&'r str>)>, scenario: Option<&'r str>) -> Vec<Finding<'r>> {
         let shrunk_of_family = self.shrunk.iter().filter(|shrunk| {
             runs.iter().any(|(line, symptoms)| {
                 line.test == shrunk.test && symptoms.contains(&shrunk.symptom.as_str())
@@ -332,7 +353,7 @@ impl Triage {
             });
             let (runs, symptoms): (Vec<_>, Vec<_>) = fitting.unzip();
             if !runs.is_empty() {
-                findings.push(Finding { runs, symptoms: by_frequency(&symptoms), smallest });
+                findings.push(Finding { runs, symptoms: by_frequency(&symptoms), smallest, scenario });
             }
         }
         findings
@@ -361,7 +382,8 @@ fn by_places<'r>(findings: impl Iterator<Item = Finding<'r>>) -> Vec<Finding<'r>
     for finding in findings {
         let index = match finding.place() {
             Some(place) => {
-                *index_of_place.entry((finding.runs[0].subject.name(), place.clone())).or_insert(all.len())
+                let key = (finding.runs[0].subject.name(), place.clone(), finding.scenario);
+                *index_of_place.entry(key).or_insert(all.len())
             }
             None => all.len(),
         };

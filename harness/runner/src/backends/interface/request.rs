@@ -57,6 +57,10 @@ pub struct Request<'r> {
     pub clock_faults: bool,
     /// How long single threads of the nodes are delayed at random moments, from the start of the cluster on.
     pub thread_delays: Option<Duration>,
+    /// The nodes that begin stopped.
+    pub stopped: Vec<history::NodeId>,
+    /// Whether a scenario runs command lines on the nodes.
+    pub has_command_lines: bool,
     /// The simulator of a protocol that is not in the catalogue.
     pub simulator: Option<Simulator>,
     /// A custom client that replaces the system's client, and the kinds of calls that it receives.
@@ -119,6 +123,8 @@ impl Request<'_> {
             first_start: FirstStart::default(),
             clock_faults: false,
             thread_delays: None,
+            stopped: Vec::new(),
+            has_command_lines: false,
             simulator: None,
             client: None,
             run: RunFacts::default(),

@@ -124,6 +124,10 @@ impl System for WithOwnClient {
         self.inner.has_leader()
     }
 
+    fn commands(&self) -> Option<&dyn cluster::Commands> {
+        self.inner.commands()
+    }
+
     fn uses_systemd(&self) -> bool {
         self.inner.uses_systemd()
     }

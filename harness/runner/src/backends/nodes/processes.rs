@@ -43,6 +43,7 @@ pub fn cluster<G: Platform + 'static>(
         first_read: request.first_read.clone(),
         clients: request.clients,
         thread_delays: request.thread_delays,
+        stopped: request.stopped.clone(),
     };
     Ok(Box::new(cluster.with_spares(request.spares)))
 }
@@ -54,13 +55,16 @@ fn system(
     started_by: StartedBy,
 ) -> Result<Arc<dyn System>, HarnessError> {
     let inner: Arc<dyn System> = match &request.system {
-        SystemSpec::Defined(definition) => Arc::new(DefinedSystem::new(
-            Arc::clone(definition),
-            program,
-            &request.run,
-            started_by,
-            request.clock_faults,
-        )?),
+        SystemSpec::Defined(definition) => Arc::new(
+            DefinedSystem::new(
+                Arc::clone(definition),
+                program,
+                &request.run,
+                started_by,
+                request.clock_faults,
+            )?
+            .with_command_lines(request.has_command_lines),
+        ),
         SystemSpec::Protocol(info) => Arc::new(
             ReferenceSystem::new(program, info.name.to_owned(), request.bug.map(|bug| bug.name().to_owned()))
                 .with_timing(request.timing)

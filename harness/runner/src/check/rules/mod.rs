@@ -271,7 +271,7 @@ pub fn analysis(
     reports.extend(few_successes(test, history));
 
     let demands = Demands::of(run, test);
-    let course: Option<scenario::Course> = files::optional_json(&run.path, scenario::FILE);
+    let course = scenario::Course::read(&run.path);
     if demands.choice == Choice::Scenario {
         scenario::conclude(&mut reports, course.as_ref(), history);
     } else if test.spec().is_some_and(|spec| spec.has_written_steps() && spec.has_picked_operations()) {
@@ -324,7 +324,7 @@ pub fn analyze_with(
         Some(custom) if spec.workload == test.workload && spec.expect == test.expect => custom,
         _ => spec.workload()?,
     };
-    Ok(with_nodes(&test.application.nodes, || {
+    Ok(scenario::Names::of(&run.path, test).apply(|| {
         let reports = [check_reports, analyze::reports(history, &workload, spec, budget)].concat();
         analysis(reports, run, test, history)
     }))

@@ -11,10 +11,12 @@ mod hits;
 mod leases;
 mod merged_logs;
 mod node_states;
+mod steps;
 
 use super::sequence::Sequence;
 use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::fault_results::FaultAttempt;
+use crate::check::scenario::Names;
 use crate::report::cause_in_words::CauseInWords;
 use crate::report::course::Sources;
 use crate::report::fault_words;
@@ -30,7 +32,7 @@ use checkers::{Anomaly, Report, Verdict};
 use columns::{Columns, Window};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use history::{Event, EventNumber, History, NodeId, Op, Time};
+use history::{Event, EventNumber, FaultKind, History, NodeId, Op, Time};
 use node_states::{Involved, NodeState};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,6 +67,8 @@ pub struct ReportPage {
     pub facts: Vec<(&'static str, String)>,
     /// The names of the nodes, if they have roles.
     pub names: Vec<String>,
+    /// The names that are shown, which may be those of a scenario.
+    pub shown: Names,
     /// The command that repeats the run; `None` if it is not known.
     pub reproduce: Option<String>,
     /// The number of clients; `None` if it is not known.
@@ -88,7 +92,7 @@ impl ReportPage {
     /// # Errors
     /// If the data for the page is too large or cannot be compressed.
     pub fn render(&self, analysis: &Analysis, history: &History) -> io::Result<String> {
-        history::naming::with_nodes(&self.names, || self.html(analysis, history))
+        self.shown.apply(|| self.html(analysis, history))
     }
 
     fn html(&self, analysis: &Analysis, history: &History) -> io::Result<String> {
@@ -120,6 +124,7 @@ impl ReportPage {
         let retried = if self.retry { Some(RETRY_NOTE.to_owned()) } else { None };
         let notes: Vec<&String> = window.note.iter().chain(&analysis.torn).chain(&retried).collect();
         let found: usize = analysis.reports.iter().map(|report| report.anomalies.len()).sum();
+        let sources = self.sources(analysis, history);
         let entries = history.entries();
         let phases = entries.iter().filter_map(|entry| match &entry.event {
             Event::Phase(phase) => Some((phase.to_string(), seconds(entry.time))),
@@ -151,7 +156,8 @@ impl ReportPage {
             "kinds": columns.kinds,
             "bodies": self.run.as_ref().map(|run| bodies::read(run, &self.names, columns)),
             "nodes": self.nodes(analysis, history, columns),
-            "names": self.names,
+            "names": self.shown.nodes,
+            "scenario": self.run.as_deref().and_then(|run| steps::of_scenario(run, analysis)),
             "phases": phases.collect::<Vec<_>>(),
             "exits": exits.collect::<Vec<_>>(),
             "leaders": leaders.collect::<Vec<_>>(),
@@ -160,8 +166,8 @@ impl ReportPage {
             "clocks": clocks.collect::<Vec<_>>(),
             "logs": self.logs(history, window, &analysis.reports),
             "exact_logs": self.run.as_deref().is_some_and(node_logs::are_exact),
-            "panics": Panics::of(self.sources(analysis, history)),
-            "faults": analysis.faults.iter().map(fault).collect::<Vec<_>>(),
+            "panics": Panics::of(sources),
+            "faults": analysis.faults.iter().map(|attempt| fault(attempt, sources)).collect::<Vec<_>>(),
             "promises": super::promises::table(&analysis.promises),
             "measures": measures.collect::<Vec<_>>(),
             "anomalies": anomalies(self, analysis, history, window, columns),
@@ -272,7 +278,13 @@ fn seconds(time: Time) -> f64 {
     time.0 as f64 / 1e9
 }
 
-fn fault(attempt: &FaultAttempt) -> Value {
+fn fault(attempt: &FaultAttempt, sources: Sources<'_>) -> Value {
+    let mut ends = Vec::new();
+    if matches!(attempt.kind, FaultKind::Kill | FaultKind::Crash | FaultKind::Pause) {
+        for (time, nodes) in sources.ends_of_stop(attempt) {
+            ends.extend(nodes.into_iter().map(|node| (node, (time != Time::NEVER).then(|| seconds(time)))));
+        }
+    }
     json!({
         "kind": attempt.label(),
         "fault": fault_words::of_fault(&attempt.fault),
@@ -281,6 +293,7 @@ fn fault(attempt: &FaultAttempt) -> Value {
         "result": attempt.result,
         "evidence": attempt.evidence,
         "nodes": attempt.victims,
+        "stops": ends,
     })
 }
 

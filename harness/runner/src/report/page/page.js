@@ -380,9 +380,9 @@ function drawNodes(track) {
       label([`term ${term}`], x(time), x(terms[place + 1]?.[0] ?? meta.end), middle);
     });
   }
-  for (const fault of meta.faults.filter(({ kind, result }) => ["kill", "crash", "pause"].includes(kind) && result !== "skipped")) {
-    for (const node of fault.nodes.filter((node) => meta.nodes.includes(node))) {
-      const from = x(fault.from), to = x(fault.to ?? meta.end), middle = heightOfNode(track, node);
+  for (const fault of meta.faults.filter(({ result }) => result !== "skipped")) {
+    for (const [node, end] of fault.stops.filter(([node]) => meta.nodes.includes(node))) {
+      const from = x(fault.from), to = x(end ?? meta.end), middle = heightOfNode(track, node);
       pen.fillStyle = colours.down;
       pen.fillRect(from, middle - 8, Math.max(2, to - from), 16);
       label([fault.kind === "pause" ? "paused" : "down"], from, to, middle);
@@ -637,9 +637,57 @@ function next(by) {
 
 // ---------------------------------------------------------------------------------------------------------- text
 
+function copyButton(name, text) {
+  const copy = (event) => navigator.clipboard?.writeText(text()).then(() => { event.target.textContent = "copied"; });
+  return make("button", { onclick: copy }, name);
+}
+
+/** Returns a text as a block of code, with a fence that is longer than any in the text. */
+function fenced(text) {
+  const longest = (text.match(/`+/g) ?? []).reduce((most, run) => Math.max(most, run.length), 2);
+  const fence = "`".repeat(longest + 1);
+  return `${fence}text\n${text.trimEnd()}\n${fence}`;
+}
+
+/** Returns a text in which nothing is taken for Markdown, HTML or a mention. */
+const literal = (text) => text.replace(/[\\`*_[\]<>&#|~@$!]/g, "\\$&").replace(/\s+/g, " ");
+
+/** Returns the verdict, the first anomaly and the way to repeat it, for an issue tracker. */
+function markdown() {
+  const [anomaly] = meta.anomalies, { scenario } = meta;
+  const parts = [`## ${meta.verdict.toUpperCase()}: ${literal(meta.title)}`, literal(meta.facts.map((fact) => fact.join(" ")).join(" · "))];
+  if (anomaly) {
+    parts.push(`### ${literal(headingOf(anomaly))}`, anomaly.rule && literal(anomaly.rule));
+    parts.push(anomaly.story.includes("\n    ") ? fenced(anomaly.story) : literal(anomaly.story));
+    const { label, sentence, certainty } = anomaly.cause ?? {};
+    parts.push(label && `**${label === "cause" ? "Cause" : "Nearby"}:** ${literal(`${sentence} ${certainty}`)}`);
+    parts.push(scenario?.mistake && `**Likely mistake:** ${literal(scenario.mistake)}.`, anomaly.sequence && fenced(anomaly.sequence.text));
+  }
+  parts.push("### To repeat it");
+  if (scenario) parts.push(`Save this as \`${scenario.name}\`:`, fenced(scenario.file));
+  parts.push(fenced(meta.reproduce));
+  return parts.filter(Boolean).join("\n\n") + "\n";
+}
+
+const headingOf = (anomaly) => anomaly.name + (anomaly.key ? ` on ${anomaly.key}` : "");
+
+/** Returns the steps of the scenario with what each has seen, and its file. */
+function scenarioSteps() {
+  if (!meta.scenario) return "";
+  const { title, name, file, steps } = meta.scenario;
+  const row = ({ line, text, at, seen, mark }) => make("tr", { class: mark ?? (at === null && "soft") },
+    make("td", { class: "number soft" }, String(line)), make("td", { class: "step" }, text),
+    make("td", { class: "number" }, at === null ? "" : `${at.toFixed(3)} s`),
+    make("td", {}, mark && make("b", {}, { violated: "violated: ", stuck: "did not come about: ", involved: "in the anomaly: " }[mark]), seen));
+  const address = URL.createObjectURL(new Blob([file], { type: "text/plain" }));
+  return make("section", { id: "scenario" }, make("h3", {}, title ? `The scenario: ${title}` : "The scenario"),
+    make("div", { class: "scroll" }, make("table", {}, steps.map(row))),
+    make("p", {}, make("a", { href: address, download: name }, `Save ${name}`), " to repeat the run with the command above."));
+}
+
 function header() {
   const command = meta.reproduce && make("div", { class: "command" }, make("code", {}, meta.reproduce),
-    make("button", { onclick: (event) => { navigator.clipboard?.writeText(meta.reproduce); event.target.textContent = "copied"; } }, "copy"));
+    make("span", { class: "row" }, copyButton("copy", () => meta.reproduce), copyButton("copy the report as Markdown", markdown)));
   return make("header", {}, make("span", { class: `verdict ${meta.verdict}` }, meta.verdict.toUpperCase()), make("h1", {}, meta.title),
     make("p", { class: "soft" }, meta.facts.map(([name, value]) => `${name} ${value}`).join(" · ")), command,
     meta.notes.map((note) => make("p", {}, note)));
@@ -669,10 +717,10 @@ function causeInWords({ label, sentence, certainty }) {
   return make("p", { id: "words", class: "finding" }, make("b", {}, label === "cause" ? "Cause: " : "Nearby: "), sentence, " ", make("span", { class: "soft" }, certainty));
 }
 
-/** Returns the panics in the logs. The nearest is open, unless the run is valid. */
+/** Returns the panics in the logs. The nearest is open if it may explain the verdict. */
 function panics() {
-  const { shown, more } = meta.panics;
-  return make("div", { id: "panics" }, shown.map(({ heading, lines }, number) => make("details", { open: number === 0 && meta.verdict !== "valid" },
+  const { shown, more, are_telling } = meta.panics;
+  return make("div", { id: "panics" }, shown.map(({ heading, lines }, number) => make("details", { open: number === 0 && are_telling },
     make("summary", {}, heading), make("pre", {}, lines.join("\n")))), more ? make("p", { class: "soft" }, `${more} more are in nodes/*/node.log.`) : null);
 }
 
@@ -731,11 +779,13 @@ function anomalies() {
     // The steps repeat the sentence and the first picture, so they are open only if these are missing.
     const isTold = Boolean(anomaly.svg && (anomaly.cause || anomaly.sequence || anomaly.logs.length));
     place.replaceChildren(
-      make("h2", {}, anomaly.name + (anomaly.key ? ` on ${anomaly.key}` : ""), [anomaly.name, "the command succeeds"].includes(anomaly.checker) ? null : make("span", { class: "soft" }, ` found by the checker ${anomaly.checker}`)),
+      make("h2", {}, headingOf(anomaly), [anomaly.name, "the command succeeds"].includes(anomaly.checker) ? null : make("span", { class: "soft" }, ` found by the checker ${anomaly.checker}`)),
       same.length < 2 ? "" : make("div", { class: "row" }, make("button", { onclick: () => open(same[(at + same.length - 1) % same.length]) }, "←"),
         make("span", {}, `example ${at + 1} of ${same.length}`), make("button", { onclick: () => open(same[(at + 1) % same.length]) }, "→")),
       anomaly.cause ? causeInWords(anomaly.cause) : "", anomaly.course?.elsewhere ? sufficientFaults(anomaly.course) : "",
-      anomaly.rule ? make("p", { class: "rule" }, anomaly.rule) : "", story, panics(),
+      anomaly.rule ? make("p", { class: "rule" }, anomaly.rule) : "", story,
+      number === 0 && meta.scenario?.mistake ? make("p", { id: "mistake" }, make("b", {}, "Likely mistake: "), `${meta.scenario.mistake}.`) : "",
+      scenarioSteps(), panics(),
       anomaly.sequence ? sequence(anomaly.sequence) : "", anomaly.logs.length ? mergedLogs(anomaly.logs) : "", anomaly.svg && !anomaly.sequence ? picture : "",
       steps.some(Boolean) ? make("details", { id: "steps", open: !isTold }, make("summary", {}, "Operations, faults and nodes in detail"), steps) : "");
     // The last lines are the nearest to the wrong result.
@@ -747,7 +797,7 @@ function anomalies() {
   const tabs = kinds.length < 2 ? "" : make("div", { class: "row", role: "tablist" }, kinds.map((kind) =>
     make("button", { role: "tab", "data-kind": kind, onclick: () => open(of(kind)[0]) }, of(kind).length > 1 ? `${kind} × ${of(kind).length}` : kind)));
   const more = meta.more ? make("p", { class: "soft" }, `${meta.more} more anomalies are in verdict.json.`) : "";
-  return { element: make("div", {}, tabs, place, meta.anomalies.length ? null : panics(), more, cause()), open };
+  return { element: make("div", {}, tabs, place, meta.anomalies.length ? null : [scenarioSteps(), panics()], more, cause()), open };
 }
 
 /** Returns the section on the moment at which the anomaly became likely, if `replay --cause` has searched for it. */
@@ -879,7 +929,7 @@ async function start() {
   addEventListener("beforeprint", () => { colours = LIGHT; renew(); });
   addEventListener("afterprint", () => { colours = dark.matches ? DARK : LIGHT; renew(); });
   // For tests: draws at once and returns the milliseconds that it took.
-  window.report = { bodiesAt, show, select, find, filter, view, meta, ops, timed: () => { const begun = performance.now(); draw(); return performance.now() - begun; } };
+  window.report = { markdown, bodiesAt, show, select, find, filter, view, meta, ops, timed: () => { const begun = performance.now(); draw(); return performance.now() - begun; } };
 }
 
 start().catch((error) => { $("page").replaceChildren(make("p", {}, `This page cannot be shown: ${error}. It needs a browser of 2023 or later.`)); });

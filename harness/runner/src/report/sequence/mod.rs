@@ -13,6 +13,7 @@ mod svg;
 pub use servers::{Traffic, is_about_nodes, readable};
 
 use super::course::Sources;
+use crate::check::scenario::Names;
 use crate::store::files;
 use checkers::Anomaly;
 use cluster::Traced;
@@ -107,6 +108,20 @@ impl Sequence {
         let (rows, shortened) = rows::of(&subject, of_nodes, sources);
         omitted.extend(shortened);
         Some(Sequence { events: anomaly.events.clone(), rows, omitted })
+    }
+
+    /// Calls nodes and keys by the names of a scenario. What is quoted from the bytes of a server stays.
+    pub fn rename(&mut self, names: &Names) {
+        for row in &mut self.rows {
+            for node in row.nodes.iter_mut().chain(&mut row.to).chain(&mut row.lost) {
+                *node = names.replace_in(node);
+            }
+            let (own, quoted) = row.text.split_at(row.text.find('“').unwrap_or(row.text.len()));
+            row.text = names.replace_in(own) + quoted;
+        }
+        for what in &mut self.omitted {
+            *what = names.replace_in(what);
+        }
     }
 
     /// Returns the pairs of consecutive steps on each node, such as `gets prepare, syncs entry`. Steps are

@@ -12,7 +12,7 @@ use crate::report::course::Sources;
 use crate::report::fault_words;
 use cluster::{Activity, Traced};
 use history::wording::shortened;
-use history::{FaultKind, NodeId, Time};
+use history::{Fault, FaultKind, NodeId, Time};
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
@@ -23,8 +23,10 @@ const SCREEN: usize = 30;
 const MAX_ROWS: usize = 44;
 /// The number of nodes that a long diagram keeps, unless the anomaly has more.
 const KEPT_NODES: usize = 3;
-/// The number of changes of leader up to which a diagram of servers shows all.
+/// The number of changes of leader up to which a diagram shows all.
 const LEADER_CHANGES: usize = 6;
+/// The number of faults up to which a diagram shows all.
+const FEW_FAULTS: usize = 6;
 /// Arrows are drawn at the time of sending, so a message that takes longer than this is labelled with its
 /// arrival time. Rows that are further apart than this are not joined.
 const LATE: Duration = Duration::from_millis(50);
@@ -156,9 +158,9 @@ fn with_surroundings(mut rows: Vec<Row>, subject: &Subject<'_>, sources: Sources
         changes.map(|change| Row::new(change.time, RowKind::Note, Vec::new(), change.text)).collect()
     };
     // Of several changes of leader between two rows, only the last is kept: that leader acts in the next row.
-    // The bytes of servers do not show who leads, so a few changes are kept in any case.
+    // A few changes are kept in any case, because a leader that has done nothing may have decided the next.
     leaders.reverse();
-    if !subject.is_of_servers || leaders.len() > LEADER_CHANGES {
+    if leaders.len() > LEADER_CHANGES {
         leaders.dedup_by_key(|change| gap_at(&rows, change.time));
     }
     if subject.is_of_servers {
@@ -197,6 +199,10 @@ fn rows_of_faults(
     let columns: BTreeSet<_> = rows.iter().flat_map(Row::columns).chain(&subject.nodes).collect();
     let needed = sources.needed_faults(subject.anomaly).map(|faults| faults.requested).unwrap_or_default();
 
+    // A fault in which no row lies may still have decided an election.
+    let beginning = sources.analysis.faults.iter().filter(|fault| period.contains(&fault.at));
+    let are_few = beginning.count() <= FEW_FAULTS;
+
     let mut added = Vec::new();
     let mut stops = BTreeSet::new();
     for fault in &sources.analysis.faults {
@@ -207,22 +213,23 @@ fn rows_of_faults(
             continue;
         }
 
-        if let Some([stop, start]) = words_of_stop(fault) {
+        if let Some([stop, start]) = words_of_stop(fault, sources) {
             // Between two rows, only the first stop of each node can have changed what the diagram shows.
             let is_pause = fault.kind == FaultKind::Pause;
-            let mut nodes = Vec::new();
-            for node in fault.victims.iter().map(NodeId::to_string).filter(|node| columns.contains(node)) {
-                let is_first =
-                    stops.insert((node.clone(), gap_at(rows, fault.at), gap_at(rows, until), is_pause));
-                if is_first || is_needed {
-                    nodes.push(node);
-                }
+            let mut stopped = Vec::new();
+            for (end, victims) in sources.ends_of_stop(fault) {
+                let mut nodes: Vec<String> = victims.iter().map(NodeId::to_string).collect();
+                nodes.retain(|node| {
+                    let stop = (node.clone(), gap_at(rows, fault.at), gap_at(rows, end), is_pause);
+                    columns.contains(node) && (stops.insert(stop) || is_needed)
+                });
+                stopped.extend(nodes.clone());
+                added.push(Row::new(end, RowKind::Up, nodes, start.to_owned()));
             }
-            if !nodes.is_empty() {
-                added.push(Row::new(fault.at, RowKind::Down, nodes.clone(), stop.to_owned()));
-                added.push(Row::new(until, RowKind::Up, nodes, start.to_owned()));
-            }
+            stopped.sort();
+            added.push(Row::new(fault.at, RowKind::Down, stopped, stop.to_owned()));
         } else if is_needed
+            || are_few
             || fault.kind == FaultKind::Partition && has_loss(rows, &(fault.at..until))
             || subject.is_of_servers && rows.iter().any(|row| (fault.at..until).contains(&row.time))
         {
@@ -231,7 +238,9 @@ fn rows_of_faults(
             added.push(Row::new(fault.at, RowKind::Fault, Vec::new(), text));
         }
     }
+    added.retain(|row| row.kind == RowKind::Fault || !row.nodes.is_empty());
     added.retain(|row| row.kind != RowKind::Up || row.time <= *period.end());
+    added.sort_by_key(|row| (row.time, row.kind != RowKind::Down));
     added
 }
 
@@ -241,8 +250,11 @@ fn has_loss(rows: &[Row], period: &Range<Time>) -> bool {
 }
 
 /// Returns how a fault stops a node, and how that ends.
-fn words_of_stop(fault: &FaultAttempt) -> Option<[&'static str; 2]> {
+fn words_of_stop(fault: &FaultAttempt, sources: Sources<'_>) -> Option<[&'static str; 2]> {
     match fault.kind {
+        _ if matches!(sources.fault_of(fault), Some(Fault::Terminate { .. })) => {
+            Some(["SHUT DOWN", "restarts from its disk"])
+        }
         FaultKind::Crash => Some(["CRASH: power is lost", "restarts from its disk"]),
         FaultKind::Kill => Some(["KILLED", "restarts from its disk"]),
         FaultKind::Pause => Some(["PAUSED", "resumes"]),

@@ -91,7 +91,7 @@ impl Clients {
     /// Reserves a free worker for one call of a new process, which may go to any node without breaking a
     /// session. Returns that process.
     pub fn reserve_guest(&mut self, call: &Call) -> Option<ProcessId> {
-        let free = *self.free.first()?;
+        let free = *self.free.iter().find(|free| self.workers[self.worker_of(**free)].open.is_none())?;
         let worker = self.worker_of(free);
         self.workers[worker].open = Some(CallName::of(call));
         self.workers[worker].is_guest = true;

@@ -83,6 +83,9 @@ impl Engine<'_> {
         for part in &mut self.parts {
             part.adjust_plan(executor, now, &mut self.state);
         }
+        for note in std::mem::take(&mut self.state.requests.notes) {
+            self.record(Event::Step(Box::new(note)))?;
+        }
         for fault in std::mem::take(&mut self.state.faults.skipped) {
             executor.record_skipped(&fault);
         }
@@ -143,7 +146,8 @@ impl Engine<'_> {
             self.record_call(request, phase)?;
         }
         let homes = if phase == Phase::Main { Vec::new() } else { self.state.clients.homes() };
-        while !self.state.clients.free.is_empty() && self.state.service.calls_left != Some(0) {
+        let is_stopped = phase == Phase::Main && self.state.requests.is_load_stopped;
+        while !self.state.clients.free.is_empty() && self.state.service.calls_left != Some(0) && !is_stopped {
             let context = Context {
                 now: self.state.now(),
                 free: &self.state.clients.free,
@@ -267,6 +271,8 @@ impl Engine<'_> {
                 self.handle_fault_result(fault, result)
             }
             ClusterEvent::Exited { node, how } => self.handle_exit(node, how),
+            // It only ends the wait, so that the scenario goes on.
+            ClusterEvent::CommandEnded => Ok(()),
             ClusterEvent::Violated(violation) => {
                 self.state.is_violated = true;
                 self.record(Event::Violated(Box::new(violation)))

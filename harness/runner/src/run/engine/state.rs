@@ -9,7 +9,7 @@ use super::config::RunConfig;
 use super::faults::Faults;
 use super::journal::Journal;
 use cluster::Cluster;
-use history::{Call, Fault, NodeId, ProcessId, Time};
+use history::{Call, Fault, NodeId, ProcessId, StepNote, Time};
 use nemesis::Executor;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -40,8 +40,12 @@ pub struct State<'r> {
 pub struct Requests {
     /// Calls that are sent before those of the workload.
     pub calls: Vec<CallRequest>,
+    /// What a scenario has done or seen, for the history. It is recorded before the due faults and calls.
+    pub notes: Vec<StepNote>,
     /// When the next iteration must begin at the latest.
     pub wake_up: Time,
+    /// Whether the workload makes no calls in the main phase until this changes.
+    pub is_load_stopped: bool,
 }
 
 /// How the run waits until its system serves. `parts/service.rs` decides that.
@@ -94,7 +98,12 @@ impl<'r> State<'r> {
             faults: Faults::default(),
             journal,
             outbox: Vec::new(),
-            requests: Requests { calls: Vec::new(), wake_up: Time::NEVER },
+            requests: Requests {
+                calls: Vec::new(),
+                notes: Vec::new(),
+                wake_up: Time::NEVER,
+                is_load_stopped: false,
+            },
             service: Service::default(),
             stop,
             is_violated: false,

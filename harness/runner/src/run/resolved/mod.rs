@@ -26,7 +26,7 @@ use crate::spec::scenario::Scenario;
 use crate::spec::{Faults, TestSpec, setup};
 use crate::store::run_directory::ApplicationFacts;
 use cluster::{Abilities, HarnessError, Zones};
-use history::{FaultKind, Rng};
+use history::{FaultKind, NodeId, Rng};
 use live::FirstStart;
 use nemesis::Strike;
 use protocols::Bug;
@@ -45,6 +45,8 @@ pub struct Resolved {
     pub seed: u64,
     pub nodes: u16,
     pub spares: u16,
+    /// The nodes that begin stopped.
+    pub stopped: Vec<NodeId>,
     pub requested: RequestedFaults,
     pub concurrency: u32,
     /// `None` if the test states no environment.

@@ -108,6 +108,7 @@ impl Resolved {
             Step::Call { expectation: Some(expectation), .. } => {
                 expectation.expected != Expected::Ok || expectation.is_negated
             }
+            Step::Command { .. } => true,
             _ => false,
         })
     }

@@ -32,6 +32,8 @@ impl Resolved {
             nodes: self.nodes,
             names: &self.application.nodes,
             spares: self.spares,
+            stopped: self.stopped.clone(),
+            has_command_lines: self.scenario.as_ref().is_some_and(|scenario| scenario.has_command_lines()),
             home: run.map(Path::to_owned).unwrap_or_default(),
             bug: self.bug,
             retry: setup::retry(spec, &self.system, self.level.as_deref()),

@@ -72,7 +72,10 @@ impl Resolved {
             environment.check_counts(Counts { nodes, spares, clients })?;
         }
 
+        let mut stopped = Vec::new();
         if let (Some(scenario), Some(source)) = (&scenario, &spec.scenario) {
+            stopped = scenario.stopped_nodes(&system, nodes).map_err(|why| source.error(why))?;
+            scenario.check_test(spec).map_err(|mistake| source.refuse(&mistake))?;
             scenario.check_calls(&workload, &system).map_err(|mistake| source.refuse(&mistake))?;
             if !scenario.has_load {
                 workload = without_load(scenario, workload);
@@ -105,6 +108,7 @@ impl Resolved {
             seed,
             nodes,
             spares,
+            stopped,
             requested,
             concurrency: clients,
             environment: size.environment,
@@ -216,7 +220,7 @@ fn follow_scenario(spec: &mut TestSpec, system: &SystemSpec) -> Result<Option<Sc
         let nodes = *spec.nodes.get_or_insert(needed);
         if nodes != needed {
             let why = format!("it is written for {needed} nodes, and the test has {nodes}");
-            return Err(HarnessError::new(format!("follow the scenario {}", source.file.display()), why));
+            return Err(source.error(why));
         }
     }
     if spec.workload.is_none() {

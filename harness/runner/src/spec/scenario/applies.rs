@@ -193,7 +193,7 @@ fn untolerated(
             Step::Fault(fault) => fault,
             // Whichever links it keeps, such a step needs a system that tolerates partitions.
             Step::Connect(_) => "partition:drop=n1/n2",
-            Step::Call { .. } | Step::Resume(_) | Step::Wait(_) => continue,
+            _ => continue,
         };
 
         let example = with_nodes_and_times(fault, Duration::from_secs(1), |word| {

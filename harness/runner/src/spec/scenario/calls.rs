@@ -1,8 +1,9 @@
-//! The calls of a scenario, and what it expects of their outcomes.
+//! The calls of a scenario, which the checkers of a workload understand.
 
-use history::suggest;
-use history::{Call, Key, Mop, MopResult, Outcome, Reply, Value};
-use serde_json::{Value as Json, json};
+use super::expectation::{Expectation, Expected, Wanted};
+use super::text::first_word;
+use history::{Call, Key, Mop, Value, suggest};
+use serde_json::Value as Json;
 
 /// Each built-in call with its arguments. Those in brackets may be left out.
 pub const CALLS: [(&str, &str); 12] = [
@@ -23,6 +24,13 @@ pub const CALLS: [(&str, &str); 12] = [
 /// Stands for a value that was left out.
 const OPEN: Value = Value(i64::MIN);
 
+/// The names of keys besides `k0`, `k1` and so on.
+const LETTERS: [&str; 3] = ["x", "y", "z"];
+/// The key of the first letter until [`CallTemplate::place_keys`]. No line can have such a number.
+const UNPLACED: u64 = 1 << 32;
+/// The key of the first letter beside a load, which never gets that far.
+const BESIDE_LOAD: u64 = 1_000_000;
+
 /// A call in which values may be left out. Each attempt gets new ones.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CallTemplate(Call);
@@ -30,8 +38,7 @@ pub struct CallTemplate(Call);
 impl CallTemplate {
     /// Parses a built-in call such as `write x 1`, or a custom one such as `buy {"seat": 3}`.
     pub fn parse(text: &str) -> Result<CallTemplate, String> {
-        let (name, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
-        let rest = rest.trim();
+        let (name, rest) = first_word(text);
         if rest.starts_with('{') {
             let arguments: Json = serde_json::from_str(rest)
                 .map_err(|why| format!("the arguments of {name} are no JSON: {why}"))?;
@@ -45,6 +52,26 @@ impl CallTemplate {
         }
         let words: Vec<&str> = rest.split_whitespace().collect();
         built_in_call(&name, &words).map(CallTemplate)
+    }
+
+    /// Returns whether a text has the name of a built-in call, or the arguments of a custom one.
+    pub fn is_known(text: &str) -> bool {
+        let (name, rest) = first_word(text);
+        rest.starts_with('{') || CALLS.iter().any(|(known, _)| known.eq_ignore_ascii_case(name))
+    }
+
+    /// Gives each key that is a letter its number, and returns these keys with their letters. They are the
+    /// first keys, unless a load uses those.
+    pub(super) fn place_keys(&mut self, has_load: bool) -> Vec<(u64, String)> {
+        let first = if has_load { BESIDE_LOAD } else { 0 };
+        let mut named = Vec::new();
+        for Key(key) in keys(&mut self.0) {
+            if let Some(index) = key.checked_sub(UNPLACED) {
+                *key = first + index;
+                named.push((*key, LETTERS[index as usize].to_owned()));
+            }
+        }
+        named
     }
 
     /// Returns the call with a placeholder for each open value.
@@ -75,7 +102,13 @@ impl CallTemplate {
     /// Checks that the call can have the expected result. Otherwise `must be` would blame every system, and
     /// `must not be` none.
     pub fn check_result(&self, expectation: &Expectation) -> Result<(), String> {
-        let Expected::Result(result) = &expectation.expected else { return Ok(()) };
+        let result = match &expectation.expected {
+            Expected::Result(Wanted::Json(result)) => result,
+            Expected::Exit(_) | Expected::Status(_) | Expected::Running => {
+                return Err("only a command has an exit code or a status, or keeps running".to_owned());
+            }
+            _ => return Ok(()),
+        };
         let (fits, form) = match &self.0 {
             call if call.is_own() => return Ok(()),
             Call::Read { .. } | Call::Dequeue { .. } => {
@@ -108,6 +141,31 @@ fn is_list_of_numbers(result: &Json) -> bool {
     result.as_array().is_some_and(|items| items.iter().all(Json::is_i64))
 }
 
+fn keys(call: &mut Call) -> Vec<&mut Key> {
+    match call {
+        Call::Read { key }
+        | Call::Write { key, .. }
+        | Call::Cas { key, .. }
+        | Call::Add { key, .. }
+        | Call::Remove { key, .. }
+        | Call::Elements { key }
+        | Call::Append { key, .. }
+        | Call::Increment { key, .. }
+        | Call::Count { key }
+        | Call::Enqueue { key, .. }
+        | Call::Dequeue { key } => vec![key],
+        Call::Txn { mops } => mops.iter_mut().filter_map(key_of).collect(),
+        _ => Vec::new(),
+    }
+}
+
+fn key_of(mop: &mut Mop) -> Option<&mut Key> {
+    match mop {
+        Mop::Read { key } | Mop::Write { key, .. } | Mop::Append { key, .. } => Some(key),
+        _ => None,
+    }
+}
+
 fn written_values(call: &mut Call) -> Vec<&mut Value> {
     match call {
         Call::Write { value, .. }
@@ -131,7 +189,8 @@ fn built_in_call(name: &str, words: &[&str]) -> Result<Call, String> {
     let Some((_, usage)) = CALLS.iter().find(|(known, _)| *known == name) else {
         let hint = suggest::hint(name, CALLS.map(|(known, _)| known));
         return Err(format!(
-            "unknown call {name:?}{hint}; a custom operation needs its arguments, as in `{name} {{}}`"
+            "unknown call {name:?}{hint}; begin a command line with `$`, write a request or a statement in capitals, as in \
+             `DELETE /a`, and give a custom operation its arguments, as in `{name} {{}}`"
         ));
     };
     let Some((key, rest)) = words.split_first() else { return Err(format!("write `{name} {usage}`")) };
@@ -175,14 +234,16 @@ fn micro_operation(text: &str) -> Result<Mop, String> {
 }
 
 fn parse_key(word: &str) -> Result<Key, String> {
-    let number = match word {
-        "x" => Some(0),
-        "y" => Some(1),
-        "z" => Some(2),
-        _ => word.strip_prefix('k').and_then(|digits| digits.parse::<u32>().ok()),
-    };
-    let number = number.ok_or_else(|| format!("{word:?} is no key; use x, y, z, or k0, k1 and so on"))?;
-    Ok(Key(number.into()))
+    if let Some(index) = LETTERS.iter().position(|letter| *letter == word) {
+        return Ok(Key(UNPLACED + index as u64));
+    }
+    match word.strip_prefix('k').and_then(|digits| digits.parse::<u32>().ok()) {
+        Some(number) => Ok(Key(number.into())),
+        None => Err(format!(
+            "{word:?} is no key; use x, y, z, or k0, k1 and so on, or else a command of the system, as in \
+             `n1: $ kvctl put {word} 1`"
+        )),
+    }
 }
 
 fn parse_value(word: &str) -> Result<Value, String> {
@@ -194,110 +255,4 @@ fn parse_value(word: &str) -> Result<Value, String> {
 
 fn value_or_open(words: &[&str]) -> Result<Value, String> {
     words.first().map_or(Ok(OPEN), |word| parse_value(word))
-}
-
-/// What a scenario expects of the outcome of a call.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Expectation {
-    /// Whether another outcome is an anomaly (`must be`). Otherwise the scenario has not come about (`->`).
-    pub is_required: bool,
-    pub is_negated: bool,
-    pub expected: Expected,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub enum Expected {
-    Ok,
-    Fail,
-    Unknown,
-    /// A success with this result.
-    Result(Json),
-    /// A success with the elements of a set, in any order. They are sorted here.
-    Elements(Vec<Value>),
-}
-
-impl Expectation {
-    /// Parses `ok`, `fail`, `unknown` or a result.
-    pub fn parse(text: &str, is_required: bool, is_negated: bool) -> Result<Expectation, String> {
-        // Only a result without strings is sure to have `nil` as a word.
-        let json =
-            if text.contains('"') { text.to_owned() } else { text.to_lowercase().replace("nil", "null") };
-        let expected = match &*text.to_lowercase() {
-            "ok" => Expected::Ok,
-            "fail" => Expected::Fail,
-            "unknown" => Expected::Unknown,
-            _ => Expected::Result(serde_json::from_str(&json).map_err(|_| {
-                let hint = suggest::hint(text, ["ok", "fail", "unknown", "nil"]);
-                format!("{text:?} is no outcome{hint}; use ok, fail, unknown, or a result such as 1, nil or [1, 2]")
-            })?),
-        };
-        Ok(Expectation { is_required, is_negated, expected })
-    }
-
-    /// Makes an expected list of elements stand for a set.
-    pub fn ignore_order(&mut self) {
-        if let Expected::Result(Json::Array(items)) = &self.expected {
-            let elements: Vec<Value> = items.iter().filter_map(Json::as_i64).map(Value).collect();
-            self.expected = Expected::Elements(sorted(&elements));
-        }
-    }
-
-    /// Returns whether an outcome meets it; `None` if it is about a result, and the call has none.
-    pub fn is_met_by(&self, outcome: &Outcome) -> Option<bool> {
-        let matches = match (&self.expected, outcome) {
-            (Expected::Ok, _) => outcome.is_ok(),
-            (Expected::Fail, _) => outcome.is_fail(),
-            (Expected::Unknown, _) => outcome.is_unknown(),
-            (Expected::Result(expected), Outcome::Ok(reply)) => contains(&result_of(reply), expected),
-            (Expected::Elements(expected), Outcome::Ok(reply)) => {
-                matches!(reply, Reply::List(elements) if sorted(elements) == *expected)
-            }
-            (Expected::Result(_) | Expected::Elements(_), _) => return None,
-        };
-        Some(matches != self.is_negated)
-    }
-
-    /// Returns whether only a successful call can meet it.
-    pub fn needs_success(&self) -> bool {
-        match self.expected {
-            Expected::Result(_) | Expected::Elements(_) => true,
-            Expected::Ok => !self.is_negated,
-            Expected::Fail | Expected::Unknown => false,
-        }
-    }
-}
-
-fn sorted(elements: &[Value]) -> Vec<Value> {
-    let mut sorted = elements.to_vec();
-    sorted.sort_unstable();
-    sorted
-}
-
-/// Returns a result as scenarios write it. That of a transaction lists the results of its reads.
-fn result_of(reply: &Reply) -> Json {
-    match reply {
-        Reply::Read(value) => json!(value),
-        Reply::List(values) => json!(values),
-        Reply::Count(count) => json!(count),
-        Reply::Txn(results) => results.iter().filter_map(result_of_read).collect(),
-        other => other.as_own().unwrap_or_default(),
-    }
-}
-
-fn result_of_read(result: &MopResult) -> Option<Json> {
-    match result {
-        MopResult::Value(value) => Some(json!(value)),
-        MopResult::List(values) => Some(json!(values)),
-        _ => None,
-    }
-}
-
-/// Returns whether a result equals the expected one, apart from fields that are not expected.
-fn contains(result: &Json, expected: &Json) -> bool {
-    match (result, expected) {
-        (Json::Object(fields), Json::Object(expected)) => {
-            expected.iter().all(|(name, value)| fields.get(name).is_some_and(|field| contains(field, value)))
-        }
-        _ => result == expected,
-    }
 }

@@ -1,7 +1,7 @@
 //! Turns the faults of a scenario into steps of a plan.
 
 use super::Length;
-use super::parse::parse_length;
+use super::waits::parse_length;
 use crate::spec::faults::with_hint;
 use history::{NodeId, Rng};
 use nemesis::{Plan, Registry, Step};

@@ -1,14 +1,13 @@
 //! Checks a scenario against the system of a test, and derives what the test needs for it.
 
-use super::faults::{fault_step, with_nodes_and_times};
-use super::{ALL, Length, Line, Mistake, Nodes, Pick, Scenario, Step, Target, Wait};
-use crate::spec::faults::{has_elected_leaders, registry};
+use super::step_checker::StepChecker;
+use super::{CommandKind, Line, Mistake, Scenario, Step, Subject, Target};
+use crate::backends::Disks;
 use crate::spec::rules::Rules;
 use crate::spec::{TestSpec, guarantees, setup};
-use history::{Call, CallKind, CallName, Mop, NodeId, Rng, suggest};
-use nemesis::{Plan, Registry};
+use history::{Call, CallKind, CallName, Mop, NodeId, suggest};
+use nemesis::Plan;
 use std::collections::BTreeSet;
-use std::time::Duration;
 use systems::SystemSpec;
 use workloads::Workload;
 
@@ -28,12 +27,74 @@ impl Scenario {
     /// Returns how many calls can be open at one node at most: those in the background, and one more.
     pub fn open_calls(&self) -> u32 {
         let mut open = 1;
-        for line in self.lines.iter().filter(|line| line.in_background) {
-            if let Step::Call { times, .. } = &line.step {
-                open += times;
-            }
+        for (line, _) in self.calls().filter(|(line, _)| line.in_background) {
+            open += line.step.times();
         }
         open
+    }
+
+    /// Returns the first line that can run a program or choose one. Redis and SQL can do that too.
+    pub fn first_command(&self) -> Option<&Line> {
+        self.lines.iter().find(|line| match &line.step {
+            Step::ChangeStart(_, change) => !change.settings.is_empty(),
+            step => matches!(step, Step::Command { .. }),
+        })
+    }
+
+    /// Returns whether it runs a command line on a node.
+    pub fn has_command_lines(&self) -> bool {
+        self.lines.iter().any(|line| match &line.step {
+            Step::Command { to, command, .. } => {
+                *to != Target::Clients && matches!(command.kind, CommandKind::Line(_))
+            }
+            _ => false,
+        })
+    }
+
+    /// Returns the nodes that begin stopped.
+    ///
+    /// # Errors
+    /// If the system has no such nodes, or they cannot begin stopped.
+    pub fn stopped_nodes(&self, system: &SystemSpec, nodes: u16) -> Result<Vec<NodeId>, String> {
+        let mut stopped = BTreeSet::new();
+        for word in &self.stopped {
+            let numbered = word.parse::<NodeId>().ok().filter(|node| (1..=nodes).contains(&node.0));
+            let found = system.application().roles.select(word).or(numbered.map(|node| vec![node]));
+            stopped.extend(found.ok_or_else(|| format!("`stopped` names {word}, which is no node or role"))?);
+        }
+        let has_processes = matches!(system, SystemSpec::Defined(definition)
+            if !definition.has_containers() && !definition.speaks_maelstrom());
+        if !stopped.is_empty() && !has_processes {
+            return Err(
+                "`stopped` needs a definition with [[process]]; begin with `stop NODES` instead".to_owned()
+            );
+        }
+        if stopped.len() == usize::from(nodes) {
+            return Err("`stopped` names all nodes, but one must run".to_owned());
+        }
+        Ok(stopped.into_iter().collect())
+    }
+
+    /// Checks the steps that only some tests and targets can take.
+    pub fn check_test(&self, spec: &TestSpec) -> Result<(), Mistake> {
+        for line in &self.lines {
+            match line.step {
+                Step::Load(_) if !spec.command.is_empty() || spec.operations.is_some() => {
+                    return Err(
+                        line.mistake("a command or --operations cannot be started and stopped; use `load`")
+                    );
+                }
+                Step::Condition { subject: Subject::Log(_), .. }
+                    if spec.on.properties().disks == Disks::Remote =>
+                {
+                    return Err(line.mistake(
+                        "the logs of other hosts arrive only when a node stops; write `n1: $ cat {{ dir }}/node.log`",
+                    ));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// Returns the kinds of its built-in calls.
@@ -76,7 +137,6 @@ impl Scenario {
         let custom = rules.workload(workload.name).map(|(_, custom)| custom.names()).unwrap_or_default();
         for (line, call) in self.calls() {
             let (name, hint) = match CallName::of(call) {
-                _ if self.has_load => return Err(line.mistake("with `load`, the workload makes all calls")),
                 CallName::Basic(kind) if custom.is_empty() && workload.calls.contains(&kind) => continue,
                 CallName::Basic(kind) => (kind.to_string(), String::new()),
                 CallName::Own(name) if custom.contains(&name) => continue,
@@ -102,17 +162,8 @@ impl Scenario {
         nodes: u16,
         zones: &[String],
     ) -> Result<Plan, Mistake> {
-        let mut checker = StepChecker {
-            system,
-            registry: registry(system),
-            nodes,
-            has_load: self.has_load,
-            names: zones.iter().map(String::as_str).collect(),
-            has_fault: false,
-            has_failover: false,
-            plan: Plan::default(),
-        };
-        for line in &self.lines {
+        let mut checker = StepChecker::new(self, system, nodes, zones);
+        for line in self.lines.iter().filter(|line| !line.is_repeated) {
             checker.check(line).map_err(|why| line.mistake(why))?;
         }
         Ok(checker.plan)
@@ -120,8 +171,8 @@ impl Scenario {
 }
 
 impl Line {
-    fn mistake(&self, why: impl Into<String>) -> Mistake {
-        Mistake { line: self.number, why: why.into() }
+    fn mistake(&self, why: impl std::fmt::Display) -> Mistake {
+        Mistake::new(self.number, why)
     }
 }
 
@@ -142,137 +193,4 @@ pub(super) fn shows_records(system: &SystemSpec) -> bool {
 
 fn appends_in_transaction(call: &Call) -> bool {
     matches!(call, Call::Txn { mops } if mops.iter().any(|mop| matches!(mop, Mop::Append { .. })))
-}
-
-/// Goes through the steps of a scenario in order.
-struct StepChecker<'c> {
-    system: &'c SystemSpec,
-    registry: Registry,
-    nodes: u16,
-    has_load: bool,
-    /// The names that were given so far.
-    names: BTreeSet<&'c str>,
-    has_fault: bool,
-    /// Whether a step so far measures a failover.
-    has_failover: bool,
-    plan: Plan,
-}
-
-impl<'c> StepChecker<'c> {
-    fn check(&mut self, line: &'c Line) -> Result<(), String> {
-        if let Some(limit) = line.limit {
-            self.check_length(limit)?;
-        }
-        match &line.step {
-            Step::Name { name, pick, of, except } => {
-                self.check_nodes(of)?;
-                self.check_nodes(except)?;
-                if *pick == Pick::Leader {
-                    self.check_leader()?;
-                }
-                if self.is_of_system(name) {
-                    return Err(format!("{name} is a node or a role of the system; choose another name"));
-                }
-                self.names.insert(name);
-            }
-            Step::Call { to: Target::Leader { of, except }, .. } => {
-                self.check_nodes(of)?;
-                self.check_nodes(except)?;
-                self.check_leader()?;
-            }
-            Step::Call { to: Target::Nodes(nodes), .. } | Step::Start(nodes) | Step::Resume(nodes) => {
-                self.check_nodes(nodes)?
-            }
-            Step::Fault(fault) => self.add_fault(fault)?,
-            Step::Connect(groups) => {
-                for group in groups {
-                    self.check_nodes(group)?;
-                }
-                self.add_fault("partition:isolate:n1")?;
-            }
-            Step::Wait(Wait::Time { longest, .. }) => self.check_length(*longest)?,
-            Step::Wait(Wait::Log { .. }) if matches!(self.system, SystemSpec::Protocol(_)) => {
-                return Err("only a system with a definition has logs to wait for".to_owned());
-            }
-            Step::Wait(Wait::Log { nodes, .. }) => self.check_nodes(nodes)?,
-            step if step.awaits_load() && !self.has_load => {
-                return Err(format!("`{}` needs the line `load` before all steps", line.text));
-            }
-            Step::RepairAll | Step::Wait(_) => {}
-        }
-
-        self.has_failover |= self.has_fault && line.step.awaits_new_leader();
-        self.has_fault |= line.step.is_fault();
-        Ok(())
-    }
-
-    fn is_of_system(&self, word: &str) -> bool {
-        word.parse::<NodeId>().is_ok() || self.system.application().roles.select(word).is_some()
-    }
-
-    fn check_nodes(&self, words: &Nodes) -> Result<(), String> {
-        for word in words {
-            if word.parse::<NodeId>().is_ok_and(|node| node.0 == 0 || node.0 > self.nodes) {
-                return Err(format!("{word} is not in a cluster of {} nodes", self.nodes));
-            }
-            if word != ALL && !self.names.contains(word.as_str()) && !self.is_of_system(word) {
-                let hint = suggest::hint(
-                    word,
-                    self.names.iter().copied().chain(["leader", "one"]).filter(|known| known != word),
-                );
-                return Err(format!(
-                    "no node has the name {word:?}{hint}; give a name first, as in `old = leader` or `other = one except old`"
-                ));
-            }
-        }
-        Ok(())
-    }
-
-    fn check_leader(&self) -> Result<(), String> {
-        if has_elected_leaders(self.system) {
-            return Ok(());
-        }
-        Err(format!(
-            "{} reports no elected leader; name a node such as n1, or add the probe `leader` to [cluster] in its definition",
-            self.system.name()
-        ))
-    }
-
-    fn check_length(&self, length: Length) -> Result<(), String> {
-        if matches!(length, Length::Failovers(_)) && !self.has_failover {
-            return Err("no failover is measured yet; that takes a fault, and then a step such as `new = leader except old`".to_owned());
-        }
-        Ok(())
-    }
-
-    fn add_fault(&mut self, fault: &str) -> Result<(), String> {
-        // A custom fault may be called `failover` too.
-        if with_nodes_and_times(fault, Duration::ZERO, |_| None) != fault {
-            self.check_length(Length::Failovers(1.0))?;
-        }
-
-        // Each name stands for another node, because the two sides of a partition must differ.
-        let mut seen: Vec<String> = Vec::new();
-        let example = with_nodes_and_times(fault, Duration::from_secs(1), |word| {
-            self.names.get(word)?;
-            if !seen.iter().any(|name| name == word) {
-                seen.push(word.to_owned());
-            }
-            let index = seen.iter().position(|name| name == word)?;
-            Some(vec![NodeId(self.nodes - index as u16 % self.nodes)])
-        });
-
-        let step = fault_step(&example, &self.registry, self.nodes, Rng::new(0))
-            .map_err(|why| self.with_names(why))?;
-        if !step.action.is_repair() {
-            self.plan.0.push(step);
-        }
-        Ok(())
-    }
-
-    /// Adds the names that a fault can use to its error.
-    fn with_names(&self, why: String) -> String {
-        let names: Vec<&str> = self.names.iter().copied().collect();
-        if names.is_empty() { why } else { format!("{why}; the names so far: {}", names.join(", ")) }
-    }
 }

@@ -3,9 +3,8 @@
 //! A regression test adds this option to a scenario, to make its faults last longer. The expectations of the
 //! scenario were written for shorter faults, so those that a correct system may now miss are relaxed.
 
-use super::calls::Expected;
-use super::parse::parse_length;
-use super::{ALL, Expectation, Length, Line, Pick, Scenario, Step, Target, Wait};
+use super::waits::parse_length;
+use super::{ALL, Expectation, Expected, Length, Line, Pick, Scenario, Step, Strength, Target, Wait};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -74,7 +73,8 @@ impl Scenario {
         let first = self.first_step_to_lengthen();
         for (index, line) in self.lines.iter().enumerate() {
             line.update(&mut in_force);
-            if in_force.is_empty() || line.has_own_time() || index < first {
+            let is_listed = found.last().is_some_and(|(last, _): &(&Line, _)| last.number == line.number);
+            if in_force.is_empty() || line.has_own_time() || index < first || line.is_repeated || is_listed {
                 continue;
             }
             let is_before_wait = self.lines.get(index + 1).is_some_and(Line::is_timed_wait);
@@ -84,7 +84,7 @@ impl Scenario {
                 // A longer wait has the same effect.
                 _ if is_before_wait => continue,
                 Step::Name { pick: Pick::One | Pick::All, .. } => continue,
-                Step::Name { .. } | Step::Wait(_) => USUAL_WAIT,
+                Step::Name { .. } | Step::Wait(_) | Step::Condition { .. } => USUAL_WAIT,
                 _ => Duration::ZERO,
             };
             found.push((line, length));
@@ -94,13 +94,15 @@ impl Scenario {
 
     /// Returns the faults that have a time of their own.
     pub fn delays(&self) -> impl Iterator<Item = &Line> {
-        self.lines[self.first_step_to_lengthen()..].iter().filter(|line| line.has_own_time())
+        self.lines[self.first_step_to_lengthen()..]
+            .iter()
+            .filter(|line| line.has_own_time() && !line.is_repeated)
     }
 
     /// Returns the index of the first step that may take longer. If times are given in failovers, the first
     /// failover must be measured without a pause in it.
     fn first_step_to_lengthen(&self) -> usize {
-        if !self.lines.iter().any(|line| line.text.contains("failover")) {
+        if !self.lines.iter().any(|line| line.step.times() == 0 && line.text.contains("failover")) {
             return 0;
         }
         let first_fault = self.lines.iter().position(|line| line.step.is_fault()).unwrap_or(0);
@@ -125,7 +127,8 @@ impl Scenario {
         for original in &written {
             let mut line = original.clone();
             past.follow(original);
-            if let Step::Call { times, .. } = line.step {
+            if line.step.is_tried() {
+                let times = line.step.times().max(1);
                 let is_limited = line.limit.is_some() && line.awaits_success();
                 line.patience =
                     if line.in_background || is_limited { added } else { (line.longer + past.delay) / times };
@@ -134,7 +137,7 @@ impl Scenario {
                 }
                 // A wait before a `must` gives the system time to catch up, which now takes longer.
                 if past.is_catching_up
-                    && line.expectation().is_some_and(|expectation| expectation.is_required)
+                    && line.expectation().is_some_and(Expectation::is_required)
                     && let Some(last) = self.lines.last().filter(|last| last.is_timed_wait())
                 {
                     self.lines.push(last.wait(added));
@@ -203,7 +206,18 @@ impl<'s> Past<'s> {
     /// Relaxes the expectation of a call. What forbids a success or a wrong result stays. A success is
     /// still expected during the longer fault, unless that fault may have deposed the receiver.
     fn relax(&self, line: &mut Line) {
-        let Step::Call { to, expectation: Some(expectation), .. } = &mut line.step else { return };
+        let (to, expectation) = match &mut line.step {
+            Step::Call { to, expectation: Some(expectation), .. } => (to, expectation),
+            // Only the author knows what a command or a condition may show after a longer fault.
+            Step::Command { expectation: Some(expectation), .. } | Step::Condition { expectation, .. } => {
+                if line.if_brief || self.is_all_slow {
+                    line.is_optional = true;
+                    expectation.waive();
+                }
+                return;
+            }
+            _ => return,
+        };
         let may_fail = line.in_background || self.is_catching_up || self.may_be_deposed(to);
         let is_waived = match (&expectation.expected, expectation.is_negated) {
             _ if line.if_brief || self.is_all_slow => true,
@@ -214,10 +228,20 @@ impl<'s> Past<'s> {
         };
 
         line.is_optional = may_fail || is_waived || !expectation.needs_success();
-        expectation.is_required &= !is_waived;
+        if is_waived {
+            expectation.waive();
+        }
         // A timeout may now be a refusal, or the other way round.
         if matches!(expectation.expected, Expected::Fail | Expected::Unknown) && !expectation.is_negated {
             *expectation = Expectation { is_negated: true, expected: Expected::Ok, ..*expectation };
+        }
+    }
+}
+
+impl Expectation {
+    fn waive(&mut self) {
+        if self.is_required() {
+            self.strength = Strength::Premise;
         }
     }
 }
@@ -232,7 +256,7 @@ impl Line {
     /// Returns the kind of its fault or repair. Kills and power cuts have the same repair, and count as one.
     pub fn kind(&self) -> &str {
         match self.words().find(|word| *word != "repair").unwrap_or_default() {
-            "crash" | "start" => "kill",
+            "crash" | "start" | "restart" => "kill",
             "connect" => "partition",
             "resume" => "pause",
             kind => kind,
@@ -240,7 +264,8 @@ impl Line {
     }
 
     fn words(&self) -> impl Iterator<Item = &str> {
-        let words = self.text.split(|letter: char| !letter.is_ascii_alphanumeric() && !"-_".contains(letter));
+        let text = if let Step::Fault(fault) = &self.step { fault } else { &self.text };
+        let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && !"-_".contains(letter));
         words.filter(|word| !word.is_empty())
     }
 
@@ -279,7 +304,7 @@ impl Line {
             Step::Start(nodes) | Step::Resume(nodes) => {
                 in_force.retain(|fault| fault.kind() != self.kind() || !fault.hits_only(nodes));
             }
-            Step::Name { .. } | Step::Call { .. } | Step::Wait(_) => return false,
+            _ => return false,
         }
         true
     }
@@ -338,7 +363,7 @@ mod tests {
             let scenario = Scenario::parse(&format!("old = leader\npause:old, 9s longer\n{steps}")).unwrap();
             assert_eq!(scenario.lines[2].text, "wait 9000ms");
             let call = scenario.lines.last().unwrap();
-            let relaxed = (call.expectation().unwrap().is_required, call.is_optional);
+            let relaxed = (call.expectation().unwrap().is_required(), call.is_optional);
             assert_eq!(relaxed, (is_required, is_optional), "{steps}");
         }
     }

@@ -6,21 +6,37 @@
 mod applies;
 mod calls;
 pub mod classics;
+mod commands;
+mod expectation;
 mod faults;
+pub mod fields;
 mod fit;
+mod line;
 mod longer;
+mod nodes;
 mod parse;
+mod secrets;
+mod seen;
+mod step_checker;
+mod template;
 #[cfg(test)]
 mod tests;
+mod text;
 pub mod variations;
+mod waits;
 
-pub use calls::{CallTemplate, Expectation, Expected};
+pub use calls::CallTemplate;
+pub use commands::{Body, CommandKind, CommandTemplate, Destination, Driver};
+pub use expectation::{Expectation, Expected, Finding, Strength};
 pub use faults::{connection_faults, fault_step, with_nodes_and_times};
+pub use line::is_free_name;
 pub use longer::with_longer_delay;
-pub use parse::is_free_name;
+pub use seen::{End, Seen};
+pub use step_checker::COUNTER;
 
-use cluster::HarnessError;
+use cluster::{HarnessError, StartChange};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -62,15 +78,20 @@ impl Source {
     }
 
     pub fn parse(&self) -> Result<Scenario, HarnessError> {
-        let text = super::secrets::known().without_pseudonyms(&self.text);
+        let text = super::secrets::revealed(&self.text).map_err(|why| self.error(why))?;
+        let text = super::secrets::known().without_pseudonyms(&text);
         Scenario::parse(&text).map_err(|mistake| self.refuse(&mistake))
     }
 
     /// Returns the error for a mistake in this scenario.
     pub fn refuse(&self, mistake: &Mistake) -> HarnessError {
-        let why = format!("line {}: {}", mistake.line, mistake.why);
-        HarnessError::new(format!("follow the scenario {}", self.file.display()), why)
+        self.error(format!("line {}: {}", mistake.line, mistake.why))
             .advise("See docs/reference/scenarios.md for the steps.")
+    }
+
+    /// Returns the error for a test that cannot follow this scenario.
+    pub fn error(&self, why: String) -> HarnessError {
+        HarnessError::new(format!("follow the scenario {}", self.file.display()), why)
     }
 }
 
@@ -87,15 +108,42 @@ pub struct Mistake {
 pub struct Scenario {
     /// The first comment, if it precedes all steps.
     pub title: Option<String>,
-    /// What the comment `Likely mistake: …` says.
+    /// What the comment `Likely mistake: …` above all steps says.
     pub likely_mistake: Option<String>,
     /// The words of the line `test`, with which `tribunal replay` runs it.
     pub test: Option<Vec<String>>,
     /// The number of nodes that it is written for.
     pub nodes: Option<u16>,
-    /// Whether the workload makes its usual calls meanwhile.
+    /// The nodes that begin stopped.
+    pub stopped: Nodes,
+    /// Whether the workload makes its usual calls at some time, and whether it does from the beginning.
     pub has_load: bool,
+    pub begins_with_load: bool,
+    /// The names of its keys that are letters.
+    pub key_names: BTreeMap<u64, String>,
+    /// The steps in the order in which they are taken, with each repetition of a block.
     pub lines: Vec<Line>,
+    /// The lines of the file with steps or with `repeat`.
+    pub written: Vec<WrittenLine>,
+}
+
+/// A line of the file, without its comment.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrittenLine {
+    pub number: usize,
+    /// The number of blocks around it.
+    pub depth: usize,
+    pub text: String,
+    /// What the comment `Likely mistake: …` above it says, unless it is the first step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub likely_mistake: Option<String>,
+}
+
+impl WrittenLine {
+    /// Returns a text with the indentation of this line.
+    pub fn indent(&self, text: &str) -> String {
+        "    ".repeat(self.depth) + text
+    }
 }
 
 /// A step, with its place in the file.
@@ -107,6 +155,12 @@ pub struct Line {
     pub step: Step,
     /// How long the step may take, if the line says that.
     pub limit: Option<Length>,
+    /// For how long its expectation must hold (`, for 10s`).
+    pub lasting: Option<Length>,
+    /// The name of its result.
+    pub result: Option<String>,
+    /// Whether it is in a later round of a block than the first.
+    pub is_repeated: bool,
     /// Whether the next step follows without waiting for this one.
     pub in_background: bool,
     /// How much longer than usual the step takes (`, 70s longer`).
@@ -115,7 +169,8 @@ pub struct Line {
     pub if_brief: bool,
     /// The time that longer steps add to the timeout of its call.
     pub patience: Duration,
-    /// Whether the scenario goes on if its call does not come about, because a longer step may prevent that.
+    /// Whether the scenario goes on if its call does not come about, because a longer step may prevent that,
+    /// or if its fault is skipped.
     pub is_optional: bool,
 }
 
@@ -127,6 +182,9 @@ impl Line {
             text,
             step,
             limit: None,
+            lasting: None,
+            result: None,
+            is_repeated: false,
             in_background: false,
             longer: Duration::ZERO,
             if_brief: false,
@@ -135,20 +193,26 @@ impl Line {
         }
     }
 
-    /// Returns what it expects of its call.
+    /// Returns what it expects of its call, command or condition.
     pub fn expectation(&self) -> Option<&Expectation> {
-        match &self.step {
-            Step::Call { expectation, .. } => expectation.as_ref(),
-            _ => None,
-        }
+        self.step.expectation()
     }
 
-    /// Returns whether its call must have a result in time, as in `read x must be 1, within 5s`.
-    pub fn demands_result(&self) -> bool {
-        self.limit.is_some()
-            && self
-                .expectation()
-                .is_some_and(|expectation| expectation.is_required && !expectation.is_negated)
+    /// Returns whether its expectation must be met in time, and not at once.
+    pub fn is_eventual(&self) -> bool {
+        let is_written = self.expectation().is_some_and(|expected| expected.strength != Strength::Implied);
+        is_written && self.limit.is_some() || self.expectation().is_some_and(|expected| expected.is_eventual)
+    }
+
+    /// Returns its text without a `must`. A call loses its expectation, and any other step needs its own as a
+    /// premise.
+    pub fn without_must(&self) -> String {
+        let Some((before, rest)) = text::split_at_word(&self.text, "must") else { return self.text.clone() };
+        match self.step {
+            Step::Call { .. } if self.in_background => format!("{before} &"),
+            Step::Call { .. } => before.to_owned(),
+            _ => format!("{before} -> {rest}"),
+        }
     }
 }
 
@@ -171,6 +235,24 @@ pub enum Step {
         times: u32,
         expectation: Option<Expectation>,
     },
+    /// Like [`Step::Call`], for a command of the system.
+    Command {
+        to: Target,
+        command: CommandTemplate,
+        times: u32,
+        expectation: Option<Expectation>,
+    },
+    /// Looks at the state of something.
+    Condition {
+        subject: Subject,
+        expectation: Expectation,
+    },
+    /// Ends the command in the background that has this name.
+    End(String),
+    /// Starts (`true`) or stops the calls of the workload.
+    Load(bool),
+    /// Changes how these stopped nodes are started.
+    ChangeStart(Nodes, StartChange),
     /// A fault or the repair of a kind, in the notation of faults.
     Fault(String),
     RepairAll,
@@ -200,10 +282,32 @@ pub enum Target {
         except: Nodes,
     },
     Nodes(Nodes),
+    /// The place where clients run.
+    Clients,
+    /// The connection of the statement with this name.
+    Session(String),
+}
+
+/// What a condition is about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Subject {
+    /// The nodes that report to lead, among the nodes `of` except for the nodes `except`.
+    Leader {
+        of: Nodes,
+        except: Nodes,
+    },
+    Members,
+    /// All that these nodes have logged.
+    Log(Nodes),
+    Nodes(Nodes),
+    /// The call or command with this name.
+    Result(String),
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Wait {
+    /// The end of the call or command with this name.
+    Result(String),
     /// A time that the seed draws between these two.
     Time { shortest: Length, longest: Length },
     /// The outcomes of all calls in the background.
@@ -241,6 +345,35 @@ impl Step {
     /// Returns whether it injects or repairs faults.
     pub fn is_fault(&self) -> bool {
         matches!(self, Step::Fault(_) | Step::RepairAll | Step::Start(_) | Step::Resume(_) | Step::Connect(_))
+    }
+
+    pub fn expectation(&self) -> Option<&Expectation> {
+        match self {
+            Step::Call { expectation, .. } | Step::Command { expectation, .. } => expectation.as_ref(),
+            Step::Condition { expectation, .. } => Some(expectation),
+            _ => None,
+        }
+    }
+
+    /// Returns whether it is a call, a command or a condition, which may take several attempts.
+    pub fn is_tried(&self) -> bool {
+        matches!(self, Step::Call { .. } | Step::Command { .. } | Step::Condition { .. })
+    }
+
+    /// Returns the receivers of its call or command.
+    pub fn target(&self) -> Option<&Target> {
+        match self {
+            Step::Call { to, .. } | Step::Command { to, .. } => Some(to),
+            _ => None,
+        }
+    }
+
+    /// Returns how often each of its nodes gets its call or command.
+    pub fn times(&self) -> u32 {
+        match self {
+            Step::Call { times, .. } | Step::Command { times, .. } => *times,
+            _ => 0,
+        }
     }
 
     /// Returns whether it waits for a write of the load.

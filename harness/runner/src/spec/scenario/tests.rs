@@ -14,6 +14,12 @@ fn expectation(line: &str) -> Expectation {
     expectation.unwrap()
 }
 
+impl Expectation {
+    fn is_met_by(&self, outcome: &Outcome) -> Option<bool> {
+        self.compare(&Seen::of_outcome(outcome), &mut |_| Ok(1.into())).unwrap().is_met
+    }
+}
+
 /// Returns the first mistake of a scenario for Raft with three nodes.
 fn mistake(text: &str) -> String {
     let raft = crate::spec::setup::system(&crate::spec::TestSpec::new("raft")).unwrap();
@@ -133,7 +139,7 @@ fn a_mistake_gets_its_line_and_a_suggestion() {
         ("wait 2 failovers", "1: no failover is measured yet"),
         ("wait 2s..1s", "1: a range ascends"),
         ("n1: read x -> okay", r#"1: "okay" is no outcome (did you mean "ok"?)"#),
-        ("n1: read x, 0 times", "1: a call can be made from 1"),
+        ("n1: read x, 0 times", "1: a step can be taken from 1"),
         ("kill:n1\nnodes 3", "2: `nodes` must precede all steps"),
         ("nodes 100\nkill", r#"1: "100" is no number of nodes"#),
         ("nodes 3\nnodes 5\nkill", "2: `nodes` is given twice"),

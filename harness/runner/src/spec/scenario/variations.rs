@@ -27,6 +27,11 @@ pub fn find(name: &str) -> Option<Source> {
     Some(Source { file: name.into(), text })
 }
 
+/// Returns the classic scenarios of which the scenario or the variation with this name consists.
+pub fn originals(name: &str) -> impl Iterator<Item = &str> {
+    name.trim_end_matches(VARIED).split('+')
+}
+
 /// Returns the names of the variations of these scenarios: each with other waits, and each before the next
 /// one that can follow it.
 pub fn names(originals: &[&Classic]) -> Vec<String> {
@@ -49,13 +54,10 @@ fn parsed(name: &str) -> Option<Scenario> {
 /// Returns the lines before the steps of a scenario.
 fn head(scenario: &Scenario) -> String {
     let mut text = format!("# {}\n", scenario.title.as_deref().unwrap_or_default());
-    if let Some(mistake) = &scenario.likely_mistake {
-        let _ = writeln!(text, "# Likely mistake: {mistake}.");
-    }
     if let Some(nodes) = scenario.nodes {
         let _ = writeln!(text, "nodes {nodes}");
     }
-    if scenario.has_load {
+    if scenario.begins_with_load {
         text.push_str("load\n");
     }
     text
@@ -91,10 +93,8 @@ fn in_a_row(first: &Scenario, second: &Scenario) -> Option<String> {
         return None;
     }
 
-    let mistakes = first.likely_mistake.as_ref().zip(second.likely_mistake.as_ref());
     let mut text = head(&Scenario {
         title: Some("Two classic scenarios in a row".to_owned()),
-        likely_mistake: mistakes.map(|(one, other)| format!("{one}; or {other}")),
         ..first.clone()
     });
     for line in &first.lines {

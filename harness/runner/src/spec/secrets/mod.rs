@@ -20,11 +20,13 @@ mod sources;
 mod spellings;
 #[cfg(test)]
 mod tests;
-mod tokens;
+pub mod tokens;
 
 pub use gate::{known, remember};
 pub use manifests::manifest_has_secret;
-pub use placeholders::{has_placeholder, revealed, with_placeholders_as};
+pub(super) use named_file::add_fields;
+pub use placeholders::{OF_SCENARIO, has_placeholder, revealed, with_placeholders_as};
+pub(super) use sources::Sources;
 
 use super::TestSpec;
 use super::secret_forms::secrets_in;
@@ -35,7 +37,6 @@ use lookalikes::{CONTEXT, SHORTEST};
 use memchr::memmem;
 use regex::bytes::Regex;
 use serde::{Deserialize, Serialize};
-use sources::Sources;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -68,10 +69,10 @@ pub struct Secrets {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Secret {
+pub(super) struct Secret {
     /// The environment variable that stands for it once it is hidden.
     variable: String,
-    text: String,
+    pub(super) text: String,
     kind: Kind,
 }
 

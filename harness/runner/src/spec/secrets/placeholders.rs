@@ -14,6 +14,8 @@ use std::sync::LazyLock;
 /// The prefix of the variables for those secrets of a definition that are neither a setting nor an option of
 /// its client.
 pub const OF_DEFINITION: &str = "TRIBUNAL_SECRET";
+/// The same for a secret in a scenario.
+pub const OF_SCENARIO: &str = "TRIBUNAL_SECRET_SCENARIO";
 
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| ascii_regex("…([A-Z_][A-Z0-9_]+)(:escaped)?…"));
 
@@ -36,6 +38,15 @@ impl Secrets {
             let is_number = source[found.place.clone()].parse::<u64>().is_ok();
             let is_bare = is_number && source[..found.place.start].ends_with("= ");
             if is_bare { format!("\"{hidden}\"") } else { hidden }
+        })
+    }
+
+    /// Returns the text of a scenario as a run directory keeps it. Only the secrets that no other file has
+    /// need a placeholder: the others get their pseudonyms.
+    pub fn hidden_in_scenario(&self, text: &str) -> String {
+        self.replaced(text, |found| match found.variable.starts_with(OF_SCENARIO) {
+            true => placeholder(found, found.variable),
+            false => text[found.place.clone()].to_owned(),
         })
     }
 

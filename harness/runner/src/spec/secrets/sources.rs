@@ -65,6 +65,9 @@ impl Sources {
             if !is_inside() {
                 sources.add_files(definition);
             }
+            if let Some(source) = &spec.scenario {
+                source.add_secrets(&mut sources);
+            }
             if let Target::Kubernetes(options) = &spec.on {
                 manifests::add(&options.manifests, &mut sources);
             }

@@ -2,7 +2,7 @@
 
 use crate::spec::secret_forms::{is_secret, last_word, names_secret};
 use checkers::own_model::{Answer, Request, Role, values};
-use history::{History, Outcome};
+use history::{Event, History, Outcome};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -14,6 +14,19 @@ const LOGIN_WORDS: [&str; 6] = ["login", "logon", "signin", "auth", "createsessi
 
 /// The last words of the fields with a token in the answer to a login, besides the names of secrets.
 const TOKEN_WORDS: [&str; 7] = ["jwt", "session", "sessionid", "sid", "access", "refresh", "cookie"];
+
+/// What precedes a token in the note of a scenario's step.
+pub const IN_NOTE: &str = "has returned the token ";
+
+/// Returns the tokens in the answer to a command of a scenario. `step` is the text of its line.
+pub fn in_answer(step: &str, answer: &Value) -> Vec<String> {
+    let mut found = Vec::new();
+    let is_whole = answer.as_str().is_some_and(|text| !text.contains(char::is_whitespace));
+    let name = step.split([' ', '=']).next().unwrap_or_default();
+    add_texts(if is_whole && is_login(step) { "token" } else { name }, answer, &mut found);
+    found.retain(|found| found.is_named && found.text.len() >= SHORTEST && !step.contains(&found.text));
+    found.into_iter().map(|found| found.text).collect()
+}
 
 /// Returns the tokens in the order of their first appearance, which is the same in a repeated run.
 pub fn of(history: &History) -> Vec<String> {
@@ -39,6 +52,14 @@ pub fn of(history: &History) -> Vec<String> {
             candidate.text.len() >= SHORTEST && !custom.arguments.as_str().contains(&candidate.text)
         });
         candidates.append(&mut returned);
+    }
+
+    for entry in history.entries() {
+        if let Event::Step(note) = &entry.event
+            && let Some(token) = note.text.strip_prefix(IN_NOTE)
+        {
+            candidates.push(Candidate { text: token.to_owned(), is_named: true });
+        }
     }
 
     let mut seen = BTreeSet::new();

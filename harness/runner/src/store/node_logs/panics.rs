@@ -56,6 +56,11 @@ impl Panic {
         (self.time > time, self.time.0.abs_diff(time.0))
     }
 
+    /// Returns whether it is the trace of an exception that the program has caught and logged.
+    pub fn was_caught(&self) -> bool {
+        self.kind == Kind::Exception && !self.has_ended_thread()
+    }
+
     /// Returns whether it has ended a thread, and usually not the process.
     pub fn has_ended_thread(&self) -> bool {
         self.kind == Kind::RustPanic || self.lines[0].contains("Exception in thread")

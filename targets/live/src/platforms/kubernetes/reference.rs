@@ -87,6 +87,7 @@ fn config(node: NodeId, addresses: &BTreeMap<NodeId, IpAddr>, rng: &Rng) -> Node
         spares: Vec::new(),
         members: addresses.keys().copied().collect(),
         joins: 0,
+        is_idle: false,
         listen: if is_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() },
         ports: PORTS,
         // It is the first process of its container.

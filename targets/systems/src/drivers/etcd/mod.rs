@@ -51,7 +51,7 @@ pub struct Etcd {
     pub password: Option<String>,
     /// How clients use TLS; `None` if they do not.
     #[serde(deserialize_with = "Tls::read")]
-    tls: Option<Tls>,
+    pub tls: Option<Tls>,
     /// The size of the text that stands for a value.
     value_bytes: ValueSize,
 }

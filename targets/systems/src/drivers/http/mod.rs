@@ -15,6 +15,7 @@ use super::tls::Tls;
 use super::value_size::{self, ValueSize};
 use super::{ClientEndpoint, Driver, excerpt, failed, try_login, unknown};
 use crate::application::Application;
+use crate::definition::sections::ClientDefinition;
 use crate::node_state::Reporter;
 use crate::typed;
 use base64::Engine;
@@ -23,7 +24,7 @@ use cluster::{BoxFuture, Calling, Client, Connecting};
 use history::wording::joined;
 use history::{Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, Value};
 use hyper::Uri;
-use hyper::header::HeaderName;
+use hyper::header::{HeaderMap, HeaderName};
 use operation::{Operation, TemplateValues};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -88,6 +89,32 @@ pub struct Options {
     operations: toml::Table,
 }
 
+impl Options {
+    /// Returns the headers of all requests, with that of the login.
+    fn all_headers(&self) -> BTreeMap<String, String> {
+        let mut headers = self.headers.clone();
+        if let Some(user) = &self.user {
+            let secret =
+                BASE64_STANDARD.encode(format!("{user}:{}", self.password.as_deref().unwrap_or_default()));
+            headers.insert("Authorization".to_owned(), format!("Basic {secret}"));
+        }
+        headers
+    }
+}
+
+/// Returns the headers and the options for TLS that a section `[client]` gives to all HTTP requests.
+pub fn headers_and_tls(client: &ClientDefinition) -> Result<(HeaderMap, Option<Tls>), String> {
+    match client.driver.as_deref() {
+        Some("http") => {
+            let options: Options = super::options(client)?;
+            let blank = blank_request(options.all_headers(), options.password.as_deref())?;
+            Ok((blank.headers.clone(), options.tls))
+        }
+        Some("etcd") => Ok((HeaderMap::new(), super::options::<super::etcd::Etcd>(client)?.tls)),
+        _ => Ok((HeaderMap::new(), None)),
+    }
+}
+
 /// The driver for HTTP APIs: the request for each kind of operation that the definition describes.
 #[derive(Clone)]
 pub struct Http {
@@ -108,12 +135,8 @@ impl Http {
     /// If there is no operation, one needs more than a single request, or one has invalid templates or
     /// statuses.
     pub fn new(options: Options, application: &Application) -> Result<Http, String> {
-        let Options { mut headers, user, password, tls, value_bytes, operations: mut sections } = options;
-        if let Some(user) = &user {
-            let secret =
-                BASE64_STANDARD.encode(format!("{user}:{}", password.as_deref().unwrap_or_default()));
-            headers.insert("Authorization".to_owned(), format!("Basic {secret}"));
-        }
+        let headers = options.all_headers();
+        let Options { user, password, tls, value_bytes, operations: mut sections, .. } = options;
 
         let mut operations = BTreeMap::new();
         let mut custom = BTreeMap::new();
@@ -134,7 +157,8 @@ impl Http {
         let blank =
             if application.has_api { Some(blank_request(headers, password.as_deref())?) } else { None };
 
-        if operations.is_empty() && custom.is_empty() && blank.is_none() {
+        // Without a workload, the section has only the options for the requests of scenarios.
+        if operations.is_empty() && custom.is_empty() && blank.is_none() && application.has_workload {
             return Err("[client] has no operation such as [client.read]".to_owned());
         }
         if value_bytes.text(0).len() > 1 && !operations.values().any(Operation::sends_only_value) {

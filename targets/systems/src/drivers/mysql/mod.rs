@@ -8,6 +8,9 @@
 //! conflict also requires that the cluster's membership has not changed since the connection was opened.
 
 mod protocol;
+mod verbatim;
+
+pub use verbatim::Verbatim;
 
 use super::sql::{Isolation, Rows, cas_outcome, elements_outcome, read_in_transaction, register_outcome};
 use super::{ClientEndpoint, Driver, connection_failure, unknown};

@@ -8,6 +8,7 @@
 
 use crate::drivers::budget::{Budget, ITEM};
 use crate::drivers::sql::Rows;
+use crate::drivers::verbatim::Table;
 use crate::drivers::{connect, is_open, refused_login};
 use sha1::{Digest, Sha1};
 use std::net::SocketAddr;
@@ -126,6 +127,12 @@ impl Session {
     /// # Errors
     /// If the server refuses it, or the connection breaks.
     pub async fn query(&mut self, sql: &str) -> Result<Rows, Error> {
+        let Table { rows, changed, .. } = self.table(sql).await?;
+        Ok(Rows { values: rows.into_iter().filter_map(|mut row| row.pop()?).collect(), changed })
+    }
+
+    /// Like [`Session::query`], with all columns.
+    pub async fn table(&mut self, sql: &str) -> Result<Table, Error> {
         self.sequence = 0;
         self.send(&[&[COM_QUERY], sql.as_bytes()].concat()).await?;
         let mut budget = Budget::default();
@@ -133,30 +140,28 @@ impl Session {
         check_error(&first)?;
         let mut rest = &first[1..];
         if first[0] == OK_PACKET {
-            return Ok(Rows { values: Vec::new(), changed: number(&mut rest)? });
+            return Ok(Table { changed: number(&mut rest)?, ..Table::default() });
         }
         let columns = number(&mut first.as_slice())?;
         if columns > MAX_COLUMNS {
             return Err(unexpected("too many columns").into());
         }
-        // Skip the definitions of the columns and the EOF packet after them.
-        for _ in 0..=columns {
-            self.receive(&mut budget).await?;
+        let mut table = Table::default();
+        for _ in 0..columns {
+            let definition = self.receive(&mut budget).await?;
+            table.columns.push(column_name(&definition).unwrap_or_default());
         }
-        let mut rows = Rows::default();
+        let _end_of_columns = self.receive(&mut budget).await?;
         loop {
             let row = self.receive(&mut budget).await?;
             check_error(&row)?;
             // A row can begin with the same byte, but then a length of 8 bytes follows.
             if row[0] == EOF_PACKET && row.len() < 9 {
-                return Ok(rows);
+                return Ok(table);
             }
+            budget.take(ITEM * columns as usize)?;
             let mut rest = row.as_slice();
-            let mut last = None;
-            for _ in 0..columns {
-                last = field(&mut rest)?;
-            }
-            rows.values.extend(last);
+            table.rows.push((0..columns).map(|_| field(&mut rest)).collect::<io::Result<_>>()?);
         }
     }
 
@@ -202,6 +207,15 @@ fn prove(password: &str, challenge: &[u8]) -> Vec<u8> {
     let hash = Sha1::digest(password);
     let mask = Sha1::new().chain_update(challenge).chain_update(Sha1::digest(hash)).finalize();
     hash.iter().zip(mask).map(|(byte, mask)| byte ^ mask).collect()
+}
+
+/// Returns the name in the definition of a column. The catalog, the schema and two names of the table
+/// precede it.
+fn column_name(mut definition: &[u8]) -> Option<String> {
+    for _ in 0..4 {
+        field(&mut definition).ok()?;
+    }
+    field(&mut definition).ok()?
 }
 
 /// Reads a field of a row; `None` for NULL.

@@ -73,12 +73,29 @@ pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, St
         container.ports = vec![clients.port()];
     }
 
+    let lease = Lease::begin(None).map_err(|error| error.to_string())?;
+    let (port, jobs) = match &node {
+        Some(node) => node.open_for_commands(&lease)?.unzip(),
+        None => (None, None),
+    };
+    if node.as_ref().is_some_and(|node| node.is_idle)
+        && let Some(jobs) = jobs
+    {
+        let runner = Runner::enter(container).map_err(|why| why.to_string())?;
+        jobs.run_first(|words| runner.command_of_user(words));
+        return Ok(0);
+    }
+
     let started = Instant::now();
     let (ready, is_ready) = mpsc::channel();
     let exited = Path::new(RUN).join(&container.directory).join(EXITED);
     let inside = thread::spawn(move || {
         let ended = Runner::enter(container.clone()).map(Arc::new).and_then(|runner| {
             commands::serve(&runner)?;
+            if let Some(jobs) = jobs {
+                let runner = Arc::clone(&runner);
+                jobs.run_all(move |words| runner.command_of_user(words));
+            }
             runner.run(&ready)
         });
         ended.map_err(|why| format!("{}: {why}", container.name))
@@ -86,9 +103,7 @@ pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, St
     if let Ok(pid) = is_ready.recv()
         && let Some(node) = node
     {
-        let lease = Lease::begin(None).map_err(|error| error.to_string())?;
-        node.announce(vec![ClockObserver::new(pid)], lease, started)
-            .map_err(|error| format!("cannot listen for Tribunal's own requests: {error}"))?;
+        node.announce(port, vec![ClockObserver::new(pid)], &lease, started)?;
     }
 
     let ended =
@@ -235,6 +250,12 @@ impl Runner {
             await_signal(signals);
         }
         Ok(0)
+    }
+
+    /// Builds a command of a scenario, which runs as with `docker exec`.
+    fn command_of_user(&self, words: &[String]) -> Result<Command, String> {
+        let execution = Execution { words: words.to_vec(), ..Execution::default() };
+        self.execution(&execution).map_err(|why| why.to_string())
     }
 
     /// Builds the command for a hook or a test command. With `uses_entry_point`, the given words replace the

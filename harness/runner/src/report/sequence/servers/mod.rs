@@ -1,12 +1,13 @@
 //! Finds the rows of a diagram in the bytes that any servers have sent and written.
 //!
 //! [`traffic`] prepares the recording, [`values`] follows the values that the anomaly's operations write, and
-//! [`text`] makes bytes readable. The diagram has the first message with such a value on each link, the
+//! [`text`] makes bytes readable. [`decisions`] finds the votes and the end of a transaction. The diagram has the first message with such a value on each link, the
 //! messages that follow it between the two nodes, and the first write of the value on each node. An operation
 //! without a value that can be followed gets the first messages of its node, and an exit the last ones.
 //!
 //! A *piece* is what a node has sent or written at once, and the *trail* of a value lists the pieces with it.
 
+mod decisions;
 mod text;
 mod traffic;
 mod values;
@@ -20,7 +21,7 @@ use crate::report::course::Sources;
 use checkers::Anomaly;
 use cluster::{Activity, Traced};
 use history::wording::shortened;
-use history::{Event, Op, Time};
+use history::{CallKind, Event, Op, Time};
 use linux::virtual_time::MAX_RECORDED;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -89,13 +90,14 @@ fn answer_to<'t>(period: &RangeInclusive<Time>, traffic: &'t Traffic) -> Option<
 /// Returns the rows of the nodes, and what they leave out.
 pub fn rows(subject: &Subject<'_>, traffic: &Traffic, sources: Sources<'_>) -> (Vec<Row>, Vec<String>) {
     let full_at = traffic.full_at.filter(|time| *time <= subject.end);
-    let mut drawing = Drawing { subject, traffic, texts: BTreeMap::new(), notes: Vec::new() };
+    let mut drawing = Drawing { subject, traffic, texts: BTreeMap::new(), notes: Vec::new(), has_decisions: false };
     let mut omitted = Vec::new();
     let all: Vec<Write> = sources.history.ops().flat_map(|op| writes_of(&op, sources)).collect();
 
     let mut followed = BTreeSet::new();
     for served in &subject.ops {
         let mut is_found = false;
+        let mut carriers = Vec::new();
         for write in writes_of(&served.op, sources) {
             if followed.len() == MAX_VALUES || !followed.insert(write.value) {
                 continue;
@@ -103,6 +105,7 @@ pub fn rows(subject: &Subject<'_>, traffic: &Traffic, sources: Sources<'_>) -> (
             let trail = values::follow(write, &all, traffic, subject.end);
             is_found |= !trail.occurrences.is_empty();
             drawing.add_trail(write, &trail);
+            carriers.extend(trail.occurrences.iter().map(|occurrence| occurrence.piece));
             let value = write.value;
             if trail.occurrences.is_empty() {
                 omitted.push(format!("the way of {value}, which was not found in the bytes of any node"));
@@ -114,7 +117,11 @@ pub fn rows(subject: &Subject<'_>, traffic: &Traffic, sources: Sources<'_>) -> (
                 drawing.add_losses(write, &trail);
             }
         }
-        if !is_found {
+        if served.op.call.kind() == CallKind::Txn {
+            drawing.add_decisions(served, &carriers);
+        }
+        // What a node sends for a read says little beside the way of a write.
+        if !is_found && !(served.op.call.kind() == CallKind::Txn && drawing.has_decisions) {
             drawing.add_first_messages(served);
         }
         if full_at.is_none() {
@@ -149,6 +156,8 @@ struct Drawing<'d> {
     texts: BTreeMap<usize, String>,
     /// The rows that stand for no piece.
     notes: Vec<Row>,
+    /// Whether it has a message that prepares or ends a transaction.
+    has_decisions: bool,
 }
 
 impl Drawing<'_> {
@@ -170,6 +179,20 @@ impl Drawing<'_> {
             self.texts.insert(occurrence.piece, with_value(piece, occurrence, write, trail.is_confirmed));
             if receiver.is_some() {
                 self.add_replies(occurrence.piece, trail);
+            }
+        }
+    }
+
+    /// Chooses the messages that prepare, commit and roll back a transaction, and their replies. `carriers`
+    /// are the pieces with its values.
+    fn add_decisions(&mut self, served: &Served<'_>, carriers: &[usize]) {
+        let pieces = &self.traffic.pieces;
+        let no_trail = Trail { occurrences: Vec::new(), is_confirmed: false };
+        for index in decisions::of(served, carriers, self.traffic, self.subject.end) {
+            self.has_decisions = true;
+            self.texts.insert(index, content(&pieces[index]));
+            if let Some(reply) = self.next_message_back(index, &no_trail) {
+                self.texts.entry(reply).or_insert_with(|| as_next(&pieces[reply]));
             }
         }
     }
@@ -319,7 +342,7 @@ impl Drawing<'_> {
     }
 
     fn finish(self) -> Vec<Row> {
-        let Drawing { subject, traffic, texts, notes } = self;
+        let Drawing { subject, traffic, texts, notes, .. } = self;
         let mut chosen = Vec::new();
         for (index, text) in texts {
             let Piece { time, node, medium, .. } = &traffic.pieces[index];

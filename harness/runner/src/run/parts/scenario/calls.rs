@@ -1,213 +1,116 @@
-//! Sends the calls of a scenario, and compares their outcomes with its expectations.
+//! Sends the calls of a scenario, and collects their outcomes.
 
-use super::names::Names;
-use super::{LOOK_INTERVAL, Poll};
-use crate::check::scenario::{Course, Remark};
 use crate::run::engine::{CallRequest, State};
-use crate::spec::scenario::{Expectation, Line, Scenario, Step, Target};
-use history::{Event, NodeId, Outcome, ProcessId, Time};
+use crate::spec::scenario::{CallTemplate, Scenario, Step};
+use history::{Event, NodeId, Outcome, ProcessId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The timeout of a call in the background, which is meant to outlast the following steps.
-const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(10);
-/// The shortest pause before a call is tried again.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// The values that are filled in beside a load begin here, which its own values do not reach.
+const FIRST_VALUE_BESIDE_LOAD: i64 = 500_000_000;
 
-pub struct Calls<'r> {
-    open: BTreeMap<ProcessId, OpenCall<'r>>,
+/// The number of calls whose lines are remembered for the explanation.
+const MAX_WITH_LINES: usize = 10_000;
+
+/// The number of a call among those of its scenario.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CallNumber(u64);
+
+pub struct Calls {
+    open: BTreeMap<ProcessId, OpenCall>,
+    completed: BTreeMap<CallNumber, Completed>,
+    sent: u64,
     /// The last value that was filled in. All are larger than those that the scenario names.
     last_value: i64,
-    /// Whether an optional call that changes data has not come about. Later expectations may rest on it, so
-    /// they no longer count.
-    has_lost_premise: bool,
+    has_load: bool,
+    /// The line of each call, by the index of its invocation.
+    pub lines: BTreeMap<usize, usize>,
 }
 
-struct OpenCall<'r> {
-    line: &'r Line,
-    node: NodeId,
+struct OpenCall {
+    number: CallNumber,
+    line: usize,
     /// The index of its invocation in the history.
     invoked: usize,
 }
 
-/// How far the calls of the current step are.
-#[derive(Default)]
-pub struct CallProgress {
-    /// The number of calls that are done, or in the background.
-    done: usize,
-    /// Whether the present call was sent, and has no outcome yet.
-    pub is_open: bool,
-    /// When the first attempt of the present call was due.
-    pub began: Option<Time>,
-    /// How its last attempt has missed the expectation.
-    pub last_attempt: Option<Remark>,
-    /// When the next attempt is due; `None` until the pause before it has begun.
-    retry_at: Option<Time>,
+pub struct Completed {
+    process: ProcessId,
+    pub outcome: Outcome,
+    /// The indexes of its invocation and its completion.
+    pub events: Vec<usize>,
 }
 
-impl CallProgress {
-    fn next_call(&mut self) {
-        *self = CallProgress { done: self.done + 1, ..CallProgress::default() };
-    }
-}
-
-impl<'r> Calls<'r> {
-    pub fn new(scenario: &Scenario) -> Calls<'r> {
+impl Calls {
+    pub fn new(scenario: &Scenario) -> Calls {
         let values = scenario.lines.iter().filter_map(|line| match &line.step {
             Step::Call { call, .. } => call.largest_value(),
             _ => None,
         });
-        Calls { open: BTreeMap::new(), last_value: values.fold(0, i64::max), has_lost_premise: false }
-    }
-
-    pub fn are_answered(&self, state: &State<'_>) -> bool {
-        self.open.is_empty() && state.requests.calls.is_empty()
-    }
-
-    pub fn has_open_expectations(&self) -> bool {
-        self.open.values().any(|call| call.line.expectation().is_some())
-    }
-
-    /// Sends the next calls of a step. `timeout` is the limit that its line gives.
-    pub fn poll(
-        &mut self,
-        line: &'r Line,
-        timeout: Option<Duration>,
-        progress: &mut CallProgress,
-        names: &mut Names<'_>,
-        now: Time,
-        state: &mut State<'_>,
-    ) -> Poll {
-        let Step::Call { to, call, times, .. } = &line.step else { return Poll::Done };
-        let nodes = match to {
-            Target::Leader { of, except } => names.resolve_except(of, except, state),
-            Target::Nodes(words) => names.resolve(words, state),
-        };
-        let receivers = if matches!(to, Target::Leader { .. }) { 1 } else { nodes.len() };
-
-        while progress.done < receivers * *times as usize {
-            if progress.is_open {
-                return Poll::Waiting(Time::NEVER, "the call had no outcome");
-            }
-            let began = *progress.began.get_or_insert(now);
-            if progress.last_attempt.is_some() {
-                // The pauses grow, so that a call that never succeeds does not fill the history.
-                let pause = RETRY_PAUSE.max(now.since(began) / 10);
-                let retry_at = *progress.retry_at.get_or_insert(now + pause);
-                if now < retry_at {
-                    return Poll::Waiting(retry_at, "");
-                }
-            }
-
-            let node = match to {
-                Target::Leader { .. } => names.leader_among(&nodes, now, state),
-                Target::Nodes(_) => Some(nodes[progress.done % receivers]),
-            };
-            let Some(node) = node else { return Poll::Waiting(now + LOOK_INTERVAL, "there was no leader") };
-            if !state.clients.nodes.contains(&node) {
-                return Poll::Stuck(format!("{node} serves no clients"));
-            }
-            // A process stays with its node, because guarantees for sessions end at a change of the node.
-            let Some(process) = state.clients.free_at(node).find(|process| !self.open.contains_key(process))
-            else {
-                return Poll::Waiting(Time::NEVER, "no client of the node was free (raise --concurrency)");
-            };
-
-            let usual = if line.in_background { BACKGROUND_TIMEOUT } else { state.config.timeout };
-            let timeout = timeout.map_or(usual + line.patience, |limit| {
-                (limit + line.patience).saturating_sub(now.since(began)).max(RETRY_PAUSE)
-            });
-            let call = call.fill(&mut self.last_value);
-            state.requests.calls.push(CallRequest { process, node, call, timeout });
-            self.open.insert(process, OpenCall { line, node, invoked: 0 });
-            if line.in_background {
-                progress.next_call();
-            } else {
-                progress.is_open = true;
-            }
+        Calls {
+            open: BTreeMap::new(),
+            completed: BTreeMap::new(),
+            sent: 0,
+            last_value: values.fold(if scenario.has_load { FIRST_VALUE_BESIDE_LOAD } else { 0 }, i64::max),
+            has_load: scenario.has_load,
+            lines: BTreeMap::new(),
         }
-        Poll::Done
+    }
+
+    pub fn are_answered(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    /// Sends the call of a line to a node, unless no client is free.
+    pub fn send(
+        &mut self,
+        line: usize,
+        call: &CallTemplate,
+        node: NodeId,
+        timeout: Duration,
+        state: &mut State<'_>,
+    ) -> Option<CallNumber> {
+        // A process stays with its node, because guarantees for sessions end at a change of the node.
+        let process = match self.has_load {
+            true => state.clients.reserve_guest(call.shape())?,
+            false => state.clients.free_at(node).find(|process| !self.open.contains_key(process))?,
+        };
+        let call = call.fill(&mut self.last_value);
+        state.requests.calls.push(CallRequest { process, node, call, timeout });
+
+        self.sent += 1;
+        self.open.insert(process, OpenCall { number: CallNumber(self.sent), line, invoked: 0 });
+        Some(CallNumber(self.sent))
     }
 
     /// Follows the event with this index in the history.
-    pub fn follow(&mut self, event: &Event, index: usize, progress: &mut CallProgress, course: &mut Course) {
+    pub fn follow(&mut self, event: &Event, index: usize) {
         match event {
-            Event::Invoke { process, .. } => {
-                if let Some(call) = self.open.get_mut(process) {
-                    call.invoked = index;
+            Event::Invoke { process, .. } if let Some(call) = self.open.get_mut(process) => {
+                call.invoked = index;
+                if self.lines.len() < MAX_WITH_LINES {
+                    self.lines.insert(index, call.line);
                 }
             }
-            Event::Complete { process, outcome } => {
-                if let Some(call) = self.open.remove(process) {
-                    self.complete(&call, outcome, index, progress, course);
-                }
+            Event::Complete { process, outcome } if let Some(call) = self.open.remove(process) => {
+                let completed = Completed {
+                    process: *process,
+                    outcome: outcome.clone(),
+                    events: vec![call.invoked, index],
+                };
+                self.completed.insert(call.number, completed);
             }
             _ => {}
         }
     }
 
-    fn complete(
-        &mut self,
-        call: &OpenCall<'_>,
-        outcome: &Outcome,
-        index: usize,
-        progress: &mut CallProgress,
-        course: &mut Course,
-    ) {
-        let line = call.line;
-        let remark = Remark {
-            line: line.number,
-            step: line.text.clone(),
-            what: format!("the outcome at {} was `{outcome}`", call.node),
-            events: vec![call.invoked, index],
-        };
-        match line.expectation().map(|expectation| (expectation, expectation.is_met_by(outcome))) {
-            None | Some((_, Some(true))) => {}
-            Some((expectation, Some(false))) if expectation.is_required && !self.has_lost_premise => {
-                course.violated.push(remark);
-            }
-            Some((expectation, _)) if call.may_retry(expectation, outcome) => {
-                progress.is_open = false;
-                progress.retry_at = None;
-                progress.last_attempt = Some(remark);
-                return;
-            }
-            Some(_) => {
-                if !self.give_up(line, remark, course) {
-                    return;
-                }
-            }
+    /// Returns the outcome of a call once, if it has one.
+    pub fn take(&mut self, number: CallNumber, state: &mut State<'_>) -> Option<Completed> {
+        let completed = self.completed.remove(&number)?;
+        // Beside a load, each call has a client of its own.
+        if self.has_load {
+            state.cluster.retire(completed.process);
         }
-        if !line.in_background {
-            progress.next_call();
-        }
-    }
-
-    /// Notes that the last `attempt` of a call has missed its expectation. Returns whether the scenario goes
-    /// on.
-    pub fn give_up(&mut self, line: &Line, attempt: Remark, course: &mut Course) -> bool {
-        if line.is_optional || self.has_lost_premise {
-            self.has_lost_premise |= matches!(&line.step, Step::Call { call, .. } if !call.shape().is_read());
-        } else if line.demands_result() {
-            course.violated.push(attempt);
-        } else {
-            course.stuck.get_or_insert(attempt);
-            return false;
-        }
-        true
-    }
-}
-
-impl OpenCall<'_> {
-    /// Returns whether the call may be made again, because a later attempt can meet the expectation and does
-    /// no harm.
-    fn may_retry(&self, expectation: &Expectation, outcome: &Outcome) -> bool {
-        let Step::Call { call, .. } = &self.line.step else { return false };
-        let is_harmless = match outcome {
-            Outcome::Fail(_) => true,
-            Outcome::Unknown(_) => call.is_repeatable(),
-            Outcome::Ok(_) => call.shape().is_read(),
-        };
-        !self.line.in_background && expectation.needs_success() && is_harmless
+        Some(completed)
     }
 }

@@ -1,13 +1,16 @@
 //! Adds the faults of a scenario to the plan, waits until they are in force, and notes a step that has
 //! failed.
 
+use super::attempts::note;
 use super::names::Names;
 use super::{LOOK_INTERVAL, Poll};
 use crate::check::scenario::{Course, Remark};
 use crate::run::engine::State;
 use crate::spec::faults::without_luck;
 use crate::spec::scenario::{self, Line, Step};
-use history::{Event, Fault, FaultKind, Injection, Rng, Time};
+use cluster::StartChange;
+use history::wording::joined;
+use history::{Event, Fault, FaultKind, Injection, NodeId, Rng, Time};
 use nemesis::{self as plan, Executor, Plan, Registry};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -47,6 +50,8 @@ struct Origin {
     line: usize,
     text: String,
     in_background: bool,
+    /// Whether its fault may be skipped.
+    is_optional: bool,
 }
 
 /// Parts of the reasons for which the targets call a fault of links doubtful although it is in force.
@@ -58,7 +63,7 @@ fn failure(fault: &Fault, result: &Injection, origin: &Origin) -> Option<String>
     match result {
         Injection::Installed(_) => None,
         // There was nothing left to repair.
-        Injection::Skipped(_) if fault.is_repair() => None,
+        Injection::Skipped(_) if fault.is_repair() || origin.is_optional => None,
         Injection::Skipped(why) => Some(format!("{name} was skipped: {why}")),
         // A node is started in the background because it may not become ready without the others.
         Injection::Doubtful(_) if origin.in_background && matches!(fault, Fault::Start { .. }) => None,
@@ -138,7 +143,12 @@ impl Faults {
         }
 
         let at = Time::ZERO + now.since(executor.start_time());
-        let origin = Origin { line: line.number, text: line.text.clone(), in_background: line.in_background };
+        let origin = Origin {
+            line: line.number,
+            text: line.text.clone(),
+            in_background: line.in_background,
+            is_optional: line.is_optional,
+        };
         self.last = LastStep::default();
         self.last_request = Some(now);
         self.awaited.clear();
@@ -240,6 +250,28 @@ impl Faults {
             });
         }
     }
+}
+
+/// Changes how some stopped nodes are started.
+pub fn change_start(
+    line: &Line,
+    nodes: &[NodeId],
+    change: &StartChange,
+    state: &mut State<'_>,
+) -> Result<(), String> {
+    let serving = state.cluster.view().serving;
+    for node in nodes {
+        if serving.contains(node) {
+            return Err(format!("{node} runs, so it would keep its settings; use `restart`"));
+        }
+        state.cluster.change_start(*node, change)?;
+        let text = match change.wipes {
+            true => "has lost all its data".to_owned(),
+            false => format!("gets other settings: {}", joined(change.settings.keys(), ", ")),
+        };
+        note(line, Some(*node), &text, state);
+    }
+    Ok(())
 }
 
 fn exact(fault: Fault) -> plan::Step {

@@ -2,7 +2,7 @@
 
 use super::Poll;
 use crate::run::engine::State;
-use crate::spec::scenario::{Scenario, Step, Wait};
+use crate::spec::scenario::{Scenario, Step, Subject, Wait};
 use crate::store::files;
 use history::{NodeId, Time};
 use std::collections::BTreeMap;
@@ -26,7 +26,12 @@ pub struct Logs {
 
 impl Logs {
     pub fn new(scenario: &Scenario, run: Option<&Path>) -> Logs {
-        let is_needed = scenario.lines.iter().any(|line| matches!(line.step, Step::Wait(Wait::Log { .. })));
+        let is_needed = scenario.lines.iter().any(|line| {
+            matches!(
+                line.step,
+                Step::Wait(Wait::Log { .. }) | Step::Condition { subject: Subject::Log(_), .. }
+            )
+        });
         let run = if is_needed { run.map(Path::to_owned) } else { None };
         Logs { run, offsets: BTreeMap::new(), skipped_at: None }
     }
@@ -35,9 +40,27 @@ impl Logs {
         files::optional(files::open(self.run.as_ref()?, format!("nodes/n{}/node.log", node.0)))
     }
 
+    /// Returns the whole log of a node.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub fn whole(&self, node: NodeId) -> Result<String, String> {
+        // A node that was never started has none.
+        let Some(log) = self.open(node) else { return Ok(String::new()) };
+        let bytes = files::read_all(&log).map_err(|why| format!("cannot read the log of {node}: {why}"))?;
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
     /// Leaves out what the nodes have logged before the first call or fault of the step with this index.
-    pub fn skip_to_end(&mut self, step: usize, state: &State<'_>) {
-        if self.run.is_none() || self.skipped_at.replace(step) == Some(step) {
+    pub fn begin_step(&mut self, step: usize, state: &State<'_>) {
+        if self.skipped_at.replace(step) != Some(step) {
+            self.skip_to_end(state);
+        }
+    }
+
+    /// Leaves out what the nodes have logged so far.
+    pub fn skip_to_end(&mut self, state: &State<'_>) {
+        if self.run.is_none() {
             return;
         }
         for node in state.cluster.nodes() {

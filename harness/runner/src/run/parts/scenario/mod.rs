@@ -2,37 +2,45 @@
 //!
 //! Each iteration of the engine polls the current step. A step that is not done within its limit has not come
 //! about. That is no anomaly: the main phase ends, and the run has not tested the scenario.
+//!
+//! A call, a command or a condition becomes a *task* for each of its nodes. A task makes *attempts* until its
+//! expectation is decided, and may go on in the background.
 
+mod attempts;
 mod calls;
 mod faults;
+mod limits;
 mod load;
 mod logs;
 mod names;
 mod rereads;
+mod results;
+mod task;
+mod tasks;
 
 use crate::check::scenario::{Course, Remark};
 use crate::run::engine::{Notice, Overtime, POLL_INTERVAL, Part, State};
 use crate::spec::faults::registry;
-use crate::spec::scenario::{Line, Pick, Scenario, Step, Wait};
+use crate::spec::rules::Rules;
+use crate::spec::scenario::{Driver, Line, Scenario, Step, Wait};
 use crate::spec::setup::documented_isolation;
-use calls::{CallProgress, Calls};
+use attempts::Attempts;
+use calls::Calls;
 use cluster::HarnessError;
 use faults::Faults;
 use history::{CallKind, Event, Rng, Time};
+use limits::{FIRST_LIMIT, Limits};
 use load::Load;
 use logs::Logs;
 use names::Names;
 use nemesis::Executor;
 use rereads::Rereads;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 use systems::SystemSpec;
+use tasks::Tasks;
 
-/// How long a step may take until a failover is measured.
-const FIRST_LIMIT: Duration = Duration::from_secs(30);
-/// How many failovers a step may take afterwards, and the least time that this gives it.
-const FAILOVERS_OF_LIMIT: u32 = 20;
-const SHORTEST_LIMIT: Duration = Duration::from_secs(5);
 /// How often a step looks at something that causes no event.
 const LOOK_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -50,22 +58,19 @@ enum Poll {
 pub struct ScenarioSteps<'r> {
     scenario: &'r Scenario,
     course: &'r mut Course,
+    /// The index of the current step.
+    index: usize,
     current: Current,
-    names: Names<'r>,
-    calls: Calls<'r>,
+    /// The index of the last step of each line, by its number.
+    last_indexes: BTreeMap<usize, usize>,
+    tasks: Tasks<'r>,
     /// It exists if the steps make transactions, and the system may show a part of one.
     rereads: Option<Rereads>,
     faults: Faults,
     load: Load,
     /// The index of the last step that waits for a write of the load.
     last_wait_for_load: Option<usize>,
-    logs: Logs,
-    /// The least time that the system has taken to replace a leader.
-    failover: Option<Duration>,
-    /// The limit of steps that start nodes.
-    start_limit: Duration,
-    /// The time that the longer steps of the scenario add to each limit.
-    added_time: Duration,
+    limits: Limits,
     rng: Rng,
 }
 
@@ -76,7 +81,8 @@ struct Current {
     /// The end of a wait for a time.
     ends: Option<Time>,
     has_requested_faults: bool,
-    call: CallProgress,
+    /// The number of its tasks that have begun.
+    tasks: usize,
     /// Whether the step waits for the load, and a call has begun since it was polled.
     has_new_call: bool,
 }
@@ -90,26 +96,38 @@ impl<'r> ScenarioSteps<'r> {
         run: Option<&Path>,
         rng: Rng,
     ) -> ScenarioSteps<'r> {
+        let last_indexes: BTreeMap<usize, usize> =
+            scenario.lines.iter().enumerate().map(|(index, line)| (line.number, index)).collect();
         *course = Course {
-            steps: scenario.lines.len(),
+            steps: last_indexes.len(),
+            title: scenario.title.clone(),
+            lines: scenario.written.clone(),
+            keys: scenario.key_names.clone(),
             has_load: scenario.has_load,
             likely_mistake: scenario.likely_mistake.clone(),
             isolation: documented_isolation(system),
             ..Course::default()
         };
-        let start_seconds = match system {
-            SystemSpec::Defined(definition) => definition.cluster.start_seconds.unwrap_or(0),
-            _ => 0,
+        let attempts = Attempts {
+            names: Names::new(&system.application().roles),
+            calls: Calls::new(scenario),
+            logs: Logs::new(scenario, run),
+            results: BTreeMap::new(),
+            driver: Driver::of(system),
+            sessions: BTreeMap::new(),
         };
+        let workloads = Rules::of_system(system).unwrap_or_default().workloads;
+        let custom_reads = workloads.values().flat_map(|workload| workload.reads()).collect();
         let needs_rereads = !scenario.has_load
             && scenario.call_kinds().contains(&CallKind::Txn)
             && Rereads::are_needed(course.isolation.as_deref());
         ScenarioSteps {
             scenario,
             course,
+            index: 0,
             current: Current::default(),
-            names: Names::new(&system.application().roles),
-            calls: Calls::new(scenario),
+            last_indexes,
+            tasks: Tasks::new(attempts, custom_reads),
             rereads: needs_rereads.then(Rereads::default),
             faults: Faults::new(
                 registry(system),
@@ -118,42 +136,45 @@ impl<'r> ScenarioSteps<'r> {
             ),
             load: Load::new(system),
             last_wait_for_load: scenario.lines.iter().rposition(|line| line.step.awaits_load()),
-            logs: Logs::new(scenario, run),
-            failover: None,
-            start_limit: Duration::from_secs(start_seconds).max(FIRST_LIMIT),
-            added_time: scenario.added_time(),
+            limits: Limits::new(scenario, system),
             rng,
         }
     }
 
     /// Lets the steps name zones, each of which stands for its nodes.
-    pub fn with_zones(mut self, zones: std::collections::BTreeMap<String, Vec<history::NodeId>>) -> Self {
-        self.names.given.extend(zones);
+    pub fn with_zones(mut self, zones: BTreeMap<String, Vec<history::NodeId>>) -> Self {
+        self.tasks.attempts.names.given.extend(zones);
         self
     }
 
     /// Returns whether no further step is taken. The expectations of calls in the background belong to the
     /// last step.
     fn is_over(&self) -> bool {
-        let is_complete = self.course.taken == self.course.steps && !self.calls.has_open_expectations();
+        let is_complete = self.index == self.scenario.lines.len() && !self.tasks.are_awaited();
         is_complete || self.course.stuck.is_some()
     }
 
-    fn limit_of(&self, line: &Line) -> Duration {
-        let failover = self.failover.unwrap_or_default();
-        match (line.limit, self.failover) {
-            (Some(limit), _) => limit.duration(failover) + self.added_time,
-            // The measured failover may include a longer step.
-            (None, _) if !self.added_time.is_zero() => self.start_limit + self.added_time,
-            (None, Some(_)) if !line.step.is_fault() => (FAILOVERS_OF_LIMIT * failover).max(SHORTEST_LIMIT),
-            (None, _) => self.start_limit,
+    /// Takes all steps that are possible now, and polls all tasks. Returns when that must be done again.
+    fn advance(&mut self, executor: &mut Executor, now: Time, state: &mut State<'_>) -> Time {
+        loop {
+            let next_step = self.take_steps(executor, now, state);
+            if self.course.stuck.is_some() {
+                return now;
+            }
+            let limits = Limits {
+                patience: state.service.is_suspected.then_some(state.service.patience),
+                ..self.limits
+            };
+            if let Some(next_task) = self.tasks.poll(|line| limits.of(line), now, state, self.course) {
+                return if self.is_over() { now } else { next_step.min(next_task) };
+            }
         }
     }
 
-    /// Takes all steps that are possible now. Returns when the next may be.
-    fn advance(&mut self, executor: &mut Executor, now: Time, state: &mut State<'_>) -> Time {
+    /// Takes the steps that need not wait. Returns when the next one may be possible.
+    fn take_steps(&mut self, executor: &mut Executor, now: Time, state: &mut State<'_>) -> Time {
         while self.course.stuck.is_none()
-            && let Some(line) = self.scenario.lines.get(self.course.taken)
+            && let Some(line) = self.scenario.lines.get(self.index)
         {
             if self.current.began.is_none()
                 && let Some(rereads) = &mut self.rereads
@@ -161,12 +182,7 @@ impl<'r> ScenarioSteps<'r> {
                 match rereads.poll(now, state) {
                     Poll::Done => {}
                     Poll::Waiting(until, _) => return until,
-                    Poll::Stuck(what) => {
-                        let step = line.text.clone();
-                        self.course.stuck =
-                            Some(Remark { line: line.number, step, what, events: Vec::new() });
-                        break;
-                    }
+                    Poll::Stuck(what) => return self.get_stuck(line, what),
                 }
             }
             let is_fault = matches!(line.step, Step::Fault(_) | Step::Connect(_));
@@ -176,41 +192,43 @@ impl<'r> ScenarioSteps<'r> {
             }
 
             let began = *self.current.began.get_or_insert(now);
-            let mut limit = self.limit_of(line);
-            // A system that fails without a fault gets its whole patience, because it may only be starting.
-            if line.limit.is_none() && state.service.is_suspected {
-                limit = limit.max(state.service.patience);
-            }
-            // A wait for a time and a call in progress end by themselves, so the limit does not apply.
-            let has_limit = !matches!(line.step, Step::Wait(Wait::Time { .. })) && !self.current.call.is_open;
-
-            let what = match self.poll(line, executor, now, state) {
-                Poll::Done => {
-                    self.course.taken += 1;
-                    self.current = Current::default();
-                    continue;
-                }
+            self.course.began.entry(line.number).or_insert(now);
+            let patience = state.service.is_suspected.then_some(state.service.patience);
+            let limit = Limits { patience, ..self.limits }.of(line).limit;
+            // A wait for a time and a task end by themselves, so the limit does not apply.
+            let has_limit = !matches!(line.step, Step::Wait(Wait::Time { .. })) && !line.step.is_tried();
+            match self.poll(line, executor, now, state) {
+                Poll::Done => self.end_step(line),
                 Poll::Waiting(until, _) if !has_limit => return until,
-                Poll::Waiting(until, _) if now < self.current.call.began.unwrap_or(began) + limit => {
-                    return until.min(now + POLL_INTERVAL);
-                }
-                Poll::Waiting(_, lacking) => match self.current.call.last_attempt.take() {
-                    Some(mut attempt) => {
-                        attempt.what += &format!(", and no attempt did better within {limit:.1?}");
-                        if self.calls.give_up(line, attempt, self.course) {
-                            self.course.taken += 1;
-                            self.current = Current::default();
-                        }
-                        continue;
+                Poll::Waiting(until, _) if now < began + limit => return until.min(now + POLL_INTERVAL),
+                Poll::Waiting(_, lacking) => {
+                    let mut what = format!("{lacking} within {limit:.1?}");
+                    if matches!(line.step, Step::Name { .. }) {
+                        what += &format!(
+                            "; {}",
+                            self.tasks.attempts.names.who_leads(&state.cluster.primaries(), state)
+                        );
                     }
-                    None => format!("{lacking} within {limit:.1?}"),
-                },
-                Poll::Stuck(why) => why,
-            };
-            self.course.stuck =
-                Some(Remark { line: line.number, step: line.text.clone(), what, events: Vec::new() });
+                    return self.get_stuck(line, what);
+                }
+                Poll::Stuck(what) => return self.get_stuck(line, what),
+            }
         }
-        if self.is_over() { now } else { Time::NEVER }
+        Time::NEVER
+    }
+
+    fn get_stuck(&mut self, line: &Line, what: String) -> Time {
+        self.course.stuck =
+            Some(Remark { line: line.number, step: line.text.clone(), what, events: Vec::new() });
+        Time::NEVER
+    }
+
+    fn end_step(&mut self, line: &Line) {
+        if self.last_indexes.get(&line.number) == Some(&self.index) {
+            self.course.taken += 1;
+        }
+        self.index += 1;
+        self.current = Current::default();
     }
 
     fn poll(&mut self, line: &'r Line, executor: &mut Executor, now: Time, state: &mut State<'_>) -> Poll {
@@ -218,28 +236,50 @@ impl<'r> ScenarioSteps<'r> {
         if line.step.is_fault() && !state.requests.calls.is_empty() {
             return Poll::Waiting(now, "an earlier call was not sent");
         }
-        let failover = self.failover.unwrap_or_default();
+        let names = &mut self.tasks.attempts.names;
 
         match &line.step {
             Step::Name { name, pick, of, except } => {
-                let poll = self.names.give(name, *pick, of, except, now, state, &mut self.rng);
-                if matches!(poll, Poll::Done) && *pick == Pick::Leader && line.step.awaits_new_leader() {
-                    self.measure_failover(now);
+                let poll = names.give(name, *pick, of, except, now, state, &mut self.rng);
+                if matches!(poll, Poll::Done) {
+                    self.course
+                        .seen
+                        .insert(line.number, names.of_system(&names.get(name).unwrap_or_default()));
+                    self.tasks.attempts.results.remove(name);
+                    if line.step.awaits_new_leader() {
+                        self.measure_failover(now);
+                    }
                 }
                 poll
             }
-            Step::Call { .. } => {
-                let timeout = line.limit.map(|limit| limit.duration(failover));
-                self.calls.poll(line, timeout, &mut self.current.call, &mut self.names, now, state)
+            step if step.is_tried() => {
+                match self.tasks.take_step(self.index, line, &mut self.current.tasks, now, state) {
+                    true => Poll::Done,
+                    false => Poll::Waiting(Time::NEVER, ""),
+                }
+            }
+            Step::End(name) => {
+                self.tasks.stop(name, state, self.course);
+                Poll::Done
+            }
+            Step::Load(runs) => {
+                state.requests.is_load_stopped = !runs;
+                Poll::Done
+            }
+            Step::ChangeStart(words, change) => {
+                faults::change_start(line, &names.resolve(words, state), change, state)
+                    .map_or_else(Poll::Stuck, |()| Poll::Done)
             }
             Step::Wait(wait) => self.poll_wait(wait, executor, now, state),
             _ if !self.current.has_requested_faults => {
                 self.current.has_requested_faults = true;
-                if let Err(why) = self.faults.request(line, &self.names, failover, executor, now, state) {
+                self.course.is_tested_after_faults = false;
+                let failover = self.limits.failover.unwrap_or_default();
+                if let Err(why) = self.faults.request(line, names, failover, executor, now, state) {
                     return Poll::Stuck(why);
                 }
                 // Changes of the network that follow each other reach the cluster together.
-                let next = self.scenario.lines.get(self.course.taken + 1);
+                let next = self.scenario.lines.get(self.index + 1);
                 if !self.faults.needs_results() && next.is_some_and(|next| next.step.is_fault()) {
                     return Poll::Done;
                 }
@@ -254,14 +294,16 @@ impl<'r> ScenarioSteps<'r> {
         self.current.has_new_call = false;
         match wait {
             Wait::Time { shortest, longest } => {
-                let failover = self.failover.unwrap_or_default();
+                let failover = self.limits.failover.unwrap_or_default();
                 let ends = *self.current.ends.get_or_insert_with(|| {
                     now + self.rng.span(shortest.duration(failover), longest.duration(failover))
                 });
                 if now >= ends { Poll::Done } else { Poll::Waiting(ends, "") }
             }
-            Wait::Answers if self.calls.are_answered(state) => Poll::Done,
-            Wait::Answers => Poll::Waiting(Time::NEVER, "a call had no outcome"),
+            Wait::Answers if self.tasks.are_answered() && state.requests.calls.is_empty() => Poll::Done,
+            Wait::Answers => Poll::Waiting(Time::NEVER, "a call or a command had no outcome"),
+            Wait::Result(name) if self.tasks.has(name) => Poll::Waiting(Time::NEVER, "it had not ended"),
+            Wait::Result(_) => Poll::Done,
             Wait::Faults => self.faults.poll_all(executor, now, state),
             Wait::Write if self.load.has_written_since(began) => Poll::Done,
             Wait::Write => Poll::Waiting(Time::NEVER, "no write succeeded"),
@@ -270,7 +312,10 @@ impl<'r> ScenarioSteps<'r> {
             Wait::Request | Wait::OpenRequest => {
                 Poll::Waiting(Time::NEVER, "the leader got no write to coordinate")
             }
-            Wait::Log { nodes, text } => self.logs.poll(&self.names.resolve(nodes, state), text, now),
+            Wait::Log { nodes, text } => {
+                let Attempts { logs, names, .. } = &mut self.tasks.attempts;
+                logs.poll(&names.resolve(nodes, state), text, now)
+            }
         }
     }
 
@@ -280,12 +325,12 @@ impl<'r> ScenarioSteps<'r> {
         let took = now.since(fault);
         // If the leader was there at the first look, `took` is not the length of its election. Such a time
         // counts only if no other is known.
-        let failover = match self.failover {
-            Some(known) if self.names.has_waited => known.min(took),
+        let failover = match self.limits.failover {
+            Some(known) if self.tasks.attempts.names.has_waited => known.min(took),
             Some(known) => known,
             None => took,
         };
-        self.failover = Some(failover);
+        self.limits.failover = Some(failover);
         self.course.failover_ms = Some(failover.as_millis() as u64);
     }
 }
@@ -295,25 +340,30 @@ impl Part for ScenarioSteps<'_> {
         match notice {
             Notice::Recorded { event, now } if !self.is_over() => {
                 if let Some(last) = self.last_wait_for_load
-                    && self.course.taken <= last
+                    && self.index <= last
                 {
                     self.load.follow(event, *now, state);
                     self.current.has_new_call |= matches!(event, Event::Invoke { .. })
-                        && self.scenario.lines[self.course.taken].step.awaits_load();
+                        && self.scenario.lines[self.index].step.awaits_load();
                 }
                 if matches!(event, Event::Invoke { .. } | Event::Inject(_)) {
-                    self.logs.skip_to_end(self.course.taken, state);
+                    self.tasks.attempts.logs.begin_step(self.index, state);
                 }
                 let index = state.journal.events.next_index() as usize;
-                self.calls.follow(event, index, &mut self.current.call, self.course);
+                self.tasks.attempts.calls.follow(event, index);
                 self.faults.follow(event);
                 if let Some(rereads) = &mut self.rereads {
                     rereads.follow(event, *now);
                 }
             }
             Notice::PlanEnds => {
-                self.names.stop_watching(state);
-                self.course.names = self.names.described();
+                self.course.unexamined = self.tasks.unexamined_failures(self.scenario);
+                self.tasks.end_all();
+                self.course.calls = self.tasks.attempts.calls.lines.clone();
+                let names = &mut self.tasks.attempts.names;
+                names.stop_watching(state);
+                self.course.names = names.all_described();
+                self.course.node_names = names.of_single_nodes();
             }
             _ => {}
         }
@@ -324,6 +374,9 @@ impl Part for ScenarioSteps<'_> {
     }
 
     fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &mut State<'_>) {
+        if self.index == 0 {
+            state.requests.is_load_stopped = self.scenario.has_load && !self.scenario.begins_with_load;
+        }
         if state.service.is_awaited {
             // The time that the run waits for its system is no part of a step.
             self.current.began = None;
@@ -333,7 +386,7 @@ impl Part for ScenarioSteps<'_> {
         }
         state.requests.wake_up = match self.current.ends {
             // Most iterations of a run with load end here.
-            Some(ends) if now.0 < ends.0 => ends,
+            Some(ends) if now.0 < ends.0 && self.tasks.are_answered() => ends,
             _ => self.advance(executor, now, state),
         };
     }

@@ -4,6 +4,7 @@ use super::{LOOK_INTERVAL, Poll};
 use crate::run::engine::State;
 use crate::spec::scenario::{ALL, Nodes, Pick};
 use cluster::Roles;
+use history::wording::{joined, listed};
 use history::{NodeId, Rng, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,16 +16,24 @@ pub struct Names<'r> {
     fresh_at: Option<Time>,
     /// Whether the last look for a leader has found none at first.
     pub has_waited: bool,
+    /// The names in the order in which they were first given, each with its node. That is `None` if the name
+    /// has stood for several.
+    order: Vec<(String, Option<NodeId>)>,
 }
 
 impl<'r> Names<'r> {
     pub fn new(roles: &'r Roles) -> Names<'r> {
-        Names { roles, given: BTreeMap::new(), fresh_at: None, has_waited: false }
+        Names { roles, given: BTreeMap::new(), fresh_at: None, has_waited: false, order: Vec::new() }
     }
 
     /// Returns the nodes that the scenario has given this name.
     pub fn get(&self, name: &str) -> Option<Vec<NodeId>> {
         self.given.get(name).cloned()
+    }
+
+    /// Returns the nodes that a name, a role or the name of a node stands for.
+    pub fn of_word(&self, word: &str) -> Option<Vec<NodeId>> {
+        self.get(word).or_else(|| self.roles.select(word)).or_else(|| Some(vec![word.parse().ok()?]))
     }
 
     /// Returns the nodes that some words stand for, in the order of their numbers.
@@ -33,10 +42,8 @@ impl<'r> Names<'r> {
         for word in words {
             if word == ALL {
                 nodes.extend(state.cluster.nodes());
-            } else if let Some(named) = self.get(word).or_else(|| self.roles.select(word)) {
-                nodes.extend(named);
-            } else if let Ok(node) = word.parse::<NodeId>() {
-                nodes.insert(node);
+            } else {
+                nodes.extend(self.of_word(word).unwrap_or_default());
             }
         }
         nodes.into_iter().collect()
@@ -75,12 +82,28 @@ impl<'r> Names<'r> {
                 None => return Poll::Waiting(now + LOOK_INTERVAL, "there was no such leader"),
             },
         }
+        let single = if let [node] = nodes[..] { Some(node) } else { None };
+        match self.order.iter_mut().find(|(known, _)| known == name) {
+            Some((_, earlier)) => *earlier = earlier.filter(|earlier| Some(*earlier) == single),
+            None => self.order.push((name.to_owned(), single)),
+        }
         self.given.insert(name.to_owned(), nodes);
         Poll::Done
     }
 
     /// Returns the leader among these nodes if there is exactly one. Call it again until there is.
     pub fn leader_among(&mut self, nodes: &[NodeId], now: Time, state: &State<'_>) -> Option<NodeId> {
+        let [leader] = self.leaders_among(nodes, now, state)?[..] else {
+            self.has_waited = true;
+            return None;
+        };
+        self.stop_watching(state);
+        Some(leader)
+    }
+
+    /// Returns those of these nodes that report to lead; `None` until the reports are up to date. They stay
+    /// so until [`Names::stop_watching`].
+    pub fn leaders_among(&mut self, nodes: &[NodeId], now: Time, state: &State<'_>) -> Option<Vec<NodeId>> {
         if self.fresh_at.is_none() {
             self.fresh_at = Some(now + state.cluster.watch_leaders(true));
             self.has_waited = false;
@@ -91,12 +114,24 @@ impl<'r> Names<'r> {
 
         let mut leaders = state.cluster.primaries();
         leaders.retain(|leader| nodes.contains(leader));
-        let [leader] = leaders[..] else {
-            self.has_waited = true;
-            return None;
-        };
-        self.stop_watching(state);
-        Some(leader)
+        Some(leaders)
+    }
+
+    /// Says which nodes lead. If none does, it adds what the probes of the nodes have got.
+    pub fn who_leads(&self, leaders: &[NodeId], state: &State<'_>) -> String {
+        if !leaders.is_empty() {
+            return format!("{} led", self.described(leaders));
+        }
+        let mut by_answer: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
+        for (node, answer) in state.cluster.view().refusals_to_lead {
+            by_answer.entry(answer).or_default().push(node);
+        }
+        let answers: Vec<String> =
+            by_answer.iter().map(|(answer, nodes)| format!("{}: {answer}", self.of_system(nodes))).collect();
+        match answers.is_empty() {
+            true => "no node led".to_owned(),
+            false => format!("no node led (the probe `leader` got on {})", answers.join("; on ")),
+        }
     }
 
     pub fn stop_watching(&mut self, state: &State<'_>) {
@@ -106,12 +141,35 @@ impl<'r> Names<'r> {
     }
 
     /// Returns each name with its nodes as text.
-    pub fn described(&self) -> BTreeMap<String, String> {
-        let mut described = BTreeMap::new();
-        for (name, nodes) in &self.given {
-            let nodes: Vec<String> = nodes.iter().map(|node| self.roles.name(*node)).collect();
-            described.insert(name.clone(), nodes.join("+"));
+    pub fn all_described(&self) -> BTreeMap<String, String> {
+        self.given.iter().map(|(name, nodes)| (name.clone(), self.of_system(nodes))).collect()
+    }
+
+    /// Returns the names that the system has for these nodes.
+    pub fn of_system(&self, nodes: &[NodeId]) -> String {
+        joined(nodes.iter().map(|node| self.roles.name(*node)), "+")
+    }
+
+    /// Returns for each node the names that have only ever stood for that node, as in `old` or `old/next`.
+    pub fn of_single_nodes(&self) -> BTreeMap<u16, String> {
+        let mut all = BTreeMap::<u16, String>::new();
+        for (name, node) in &self.order {
+            if let Some(node) = node {
+                all.entry(node.0).and_modify(|names| *names += &format!("/{name}")).or_insert(name.clone());
+            }
         }
-        described
+        all
+    }
+
+    /// Returns the name of a node in the scenario, followed by that in the system.
+    pub fn described_node(&self, node: NodeId) -> String {
+        match self.of_single_nodes().get(&node.0) {
+            Some(name) => format!("{name} ({})", self.roles.name(node)),
+            None => self.roles.name(node),
+        }
+    }
+
+    pub fn described(&self, nodes: &[NodeId]) -> String {
+        listed(nodes.iter().map(|node| self.described_node(*node)))
     }
 }

@@ -158,6 +158,10 @@ impl Hosts for ComposeHosts {
         Some(self.service(node).address)
     }
 
+    fn exec_command(&self, node: NodeId) -> Option<Vec<String>> {
+        Some([self.engine.command(), "exec", &self.service(node).name].map(str::to_owned).to_vec())
+    }
+
     fn fetch_ready_file(&self, config: &NodeConfig) -> io::Result<()> {
         self.project.observe(config.node);
         Ok(())

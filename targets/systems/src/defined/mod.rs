@@ -8,19 +8,23 @@
 //! External nodes are started by the user and have no supervisor, so this process probes them itself. In
 //! names such as `own_step`, "own" means a custom fault of the definition.
 
+mod commands;
+
 use crate::command;
+use crate::commands::remote::Key;
 use crate::definition::Definition;
 use crate::drivers::{ClientEndpoint, Driver, RunFacts};
 use crate::outside_files::Findings;
 use crate::own_faults::{FaultState, OwnFault};
 use crate::reference::read_ready_file;
+use crate::commands::remote::ControlRequest;
 use crate::supervisor::{
-    ASSERTIONS_VARIABLE, MembersRequest, MembersSpec, NodeSpec, Probe, RESTORES, SupervisorStatus,
+    ASSERTIONS_VARIABLE, MembersSpec, NodeSpec, Probe, RESTORES, SupervisorStatus,
 };
 use crate::variables::Variables;
 use cluster::{
-    Addresses, BoxFuture, ClockTimes, Connecting, Framing, HarnessError, MembershipInterface, NodeCommand,
-    NodeConfig, NodeStatus, OwnRestart, OwnStep, System,
+    Addresses, BoxFuture, ClockTimes, Commands, Connecting, Framing, HarnessError, MembershipInterface,
+    NodeCommand, NodeConfig, NodeStatus, OwnRestart, OwnStep, System,
 };
 use history::{CallKind, Membership, MembershipChange, MessageKind, NodeId, ProcessId};
 use linux::virtual_time::is_inside;
@@ -33,7 +37,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -41,6 +45,8 @@ use tokio::task::spawn_blocking;
 
 /// How long a node may take to start, if its definition does not say.
 const START_SECONDS: u64 = 30;
+/// A port that few programs use, below those that the operating system chooses.
+const FIXED_CONTROL_PORT: u16 = 27_003;
 
 /// What starts the processes of the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,9 +78,12 @@ pub struct DefinedSystem {
     faults: BTreeMap<String, Arc<FaultState>>,
     /// What real nodes have written outside their data directories.
     outside: Arc<Mutex<Findings>>,
+    /// Whether the supervisors run the commands of a scenario, and how many orders they have got.
+    takes_orders: bool,
+    orders: AtomicU64,
 }
 
-/// How faults of the user have changed the start of a node.
+/// How a scenario or faults of the user have changed the start of a node.
 #[derive(Clone, Default)]
 struct Changes {
     settings: BTreeMap<String, serde_json::Value>,
@@ -82,8 +91,19 @@ struct Changes {
     restore: Vec<String>,
 }
 
+impl Changes {
+    /// Lets the node begin with an empty data directory, which `restore` fills in place of `setup`.
+    fn replace_data(&mut self, restore: &[String]) {
+        let before = self.settings.get(RESTORES).and_then(serde_json::Value::as_u64).unwrap_or(0);
+        self.settings.insert(RESTORES.to_owned(), (before + 1).into());
+        self.restore = restore.to_vec();
+    }
+}
+
 /// What clients need to connect to a node that was started.
 struct StartedNode {
+    /// The key of the orders to its supervisor, if that takes any.
+    key: Option<Key>,
     variables: Arc<Variables>,
     /// The directory on this machine for files that belong to the node.
     directory: PathBuf,
@@ -121,7 +141,30 @@ impl DefinedSystem {
             changes: Mutex::default(),
             faults,
             outside: Arc::default(),
+            takes_orders: false,
+            orders: AtomicU64::new(0),
         })
+    }
+
+    /// Lets the nodes run the command lines of a scenario.
+    #[must_use]
+    pub fn with_command_lines(self, takes_orders: bool) -> DefinedSystem {
+        DefinedSystem { takes_orders, ..self }
+    }
+
+    /// Returns the variables of a node, with the settings of its next start.
+    fn variables(&self, config: &NodeConfig) -> Variables {
+        let mut variables = self.definition.variables(config);
+        if let Some(changes) = self.changes.lock().get(&config.node) {
+            variables.settings.extend(changes.settings.clone());
+        }
+        variables
+    }
+
+    /// Returns the control port of a node. Orders may precede the announcement of a port that the operating
+    /// system has chosen, so they need a fixed one. Each node has an address of its own.
+    fn control_port(&self, config: &NodeConfig) -> u16 {
+        if config.ports.control == 0 && self.takes_orders { FIXED_CONTROL_PORT } else { config.ports.control }
     }
 
     /// Determines the status of a node that the user has started. `None` if it does not accept connections.
@@ -151,16 +194,14 @@ impl DefinedSystem {
     /// description of the change.
     fn reconfigure(&self, node: NodeId, fault: &OwnFault) -> String {
         let mut changes = self.changes.lock();
-        let Changes { settings, restore } = changes.entry(node).or_default();
+        let changes = changes.entry(node).or_default();
         let changed = fault.restart_with.clone().unwrap_or_default();
         let names: Vec<&str> = changed.keys().map(String::as_str).collect();
         let mut shown =
             if names.is_empty() { String::new() } else { format!("changed {}", names.join(", ")) };
-        settings.extend(changed);
+        changes.settings.extend(changed);
         if !fault.restore.is_empty() {
-            let before = settings.get(RESTORES).and_then(serde_json::Value::as_u64).unwrap_or(0);
-            settings.insert(RESTORES.to_owned(), (before + 1).into());
-            restore.clone_from(&fault.restore);
+            changes.replace_data(&fault.restore);
             shown = "its data is replaced by `restore`".to_owned();
         }
         shown
@@ -168,7 +209,7 @@ impl DefinedSystem {
 
     fn endpoint(&self, node: NodeId, address: SocketAddr) -> Option<ClientEndpoint> {
         let nodes = self.nodes.lock();
-        let StartedNode { variables, directory } = nodes.get(&node)?;
+        let StartedNode { variables, directory, .. } = nodes.get(&node)?;
         let variables = Arc::clone(variables);
         let directory = directory.clone();
         Some(ClientEndpoint { process: None, node, address, variables, directory })
@@ -180,8 +221,15 @@ fn probed_status(node: &Variables, ready: Option<Probe>, leader: Option<Probe>) 
     if let Some(ready) = ready {
         ready.check(node).ok()?;
     }
-    let primary = leader.is_some_and(|leader| leader.check(node).is_ok());
-    Some(NodeStatus { primary, term: 0, clock: None, members: None })
+    let probed = leader.map(|leader| leader.check(node));
+    let primary = probed == Some(Ok(()));
+    Some(NodeStatus {
+        primary,
+        refusal_to_lead: probed.and_then(Result::err),
+        term: 0,
+        clock: None,
+        members: None,
+    })
 }
 
 /// Repeats the command `init` until it succeeds, for at most `limit`.
@@ -206,7 +254,7 @@ fn run_init(init: &[String], variables: &Variables, limit: Duration) -> Result<(
 }
 
 /// Sends a request that concerns the members to the supervisor with this address, and returns the response.
-async fn administer<T: DeserializeOwned>(address: SocketAddr, request: MembersRequest) -> Result<T, String> {
+async fn administer<T: DeserializeOwned>(address: SocketAddr, request: ControlRequest) -> Result<T, String> {
     let exchange = async {
         let mut stream = BufReader::new(TcpStream::connect(address).await?);
         let mut status = String::new();
@@ -245,14 +293,12 @@ impl System for DefinedSystem {
             }
         }
 
-        if !self.external && !is_inside() {
+        if !self.external && !config.is_idle && !is_inside() {
             self.outside.lock().begin_start(config.node, &self.definition);
         }
 
-        let mut variables = self.definition.variables(config);
-        let changes = self.changes.lock().get(&config.node).cloned();
-        let Changes { settings, restore } = changes.unwrap_or_default();
-        variables.settings.extend(settings);
+        let variables = self.variables(config);
+        let Changes { restore, .. } = self.changes.lock().get(&config.node).cloned().unwrap_or_default();
         if !restore.is_empty()
             && let Some(first) = processes.first_mut()
         {
@@ -260,8 +306,9 @@ impl System for DefinedSystem {
         }
 
         let mut nodes = self.nodes.lock();
+        let key = if self.takes_orders { Key::draw().ok() } else { None };
         let started =
-            StartedNode { variables: Arc::new(variables.clone()), directory: variables.dir.clone() };
+            StartedNode { key, variables: Arc::new(variables.clone()), directory: variables.dir.clone() };
         nodes.insert(config.node, started);
 
         let may_lead = self.definition.application.may_lead(config.node);
@@ -273,8 +320,10 @@ impl System for DefinedSystem {
                 .clone()
                 .map(|definition| MembersSpec { definition, nodes: self.definition.reachable_nodes(config) }),
             client_port: client.port.clone(),
-            control_port: config.ports.control,
+            control_port: self.control_port(config),
             ready: config.ready.clone(),
+            key,
+            is_idle: config.is_idle,
         };
         let task = serde_json::to_string(&spec).expect("a specification consists of texts and numbers");
 
@@ -391,11 +440,15 @@ impl System for DefinedSystem {
     }
 
     fn request_change(&self, address: SocketAddr, change: MembershipChange) -> BoxFuture<Result<(), String>> {
-        Box::pin(administer(address, Some(change)))
+        Box::pin(administer(address, ControlRequest::ChangeMembers(change)))
     }
 
     fn read_members(&self, address: SocketAddr) -> BoxFuture<Result<Membership, String>> {
-        Box::pin(administer(address, None))
+        Box::pin(administer(address, ControlRequest::ReadMembers))
+    }
+
+    fn commands(&self) -> Option<&dyn Commands> {
+        Some(self)
     }
 
     fn own_restart(&self, name: &str) -> Option<OwnRestart> {
@@ -462,12 +515,13 @@ impl System for DefinedSystem {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await.ok()?;
             let line = BufReader::new(stream).lines().next_line().await.ok()??;
-            let SupervisorStatus { leader, clocks, outside } = serde_json::from_str(&line).ok()?;
+            let SupervisorStatus { leader, refusal_to_lead, clocks, outside } =
+                serde_json::from_str(&line).ok()?;
             if let Some(report) = outside {
                 findings.lock().add(report);
             }
             let clock = clocks.map(|(wall_ns, monotonic_ns)| ClockTimes { wall_ns, monotonic_ns });
-            Some(NodeStatus { primary: leader, term: 0, clock, members: None })
+            Some(NodeStatus { primary: leader, refusal_to_lead, term: 0, clock, members: None })
         })
     }
 }

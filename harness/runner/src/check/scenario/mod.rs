@@ -4,11 +4,20 @@
 //! Such a run may be as short as its author likes. So the usual demands on the numbers of operations make way
 //! for the question whether each step has happened.
 
+mod mistakes;
+mod names;
+
+pub use names::Names;
+
+use crate::spec::scenario::{Line, Step, Strength, WrittenLine};
+use crate::store::files;
 use checkers::coverage::Completion;
 use checkers::{Anomaly, Budget, Checker, Report, TornCommit, Verdict};
-use history::{CallKind, CallName, Event, History, Key, Phase, Rng, TimedEvent};
+use history::wording::listed;
+use history::{CallKind, CallName, Event, History, Key, Phase, Rng, Time, TimedEvent};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::time::Duration;
 use workloads::Settings;
 
@@ -29,7 +38,34 @@ const ISOLATION_BUDGET: Duration = Duration::from_secs(60);
 /// How far a run has followed its scenario.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Course {
-    /// The number of steps, and of those that have happened.
+    #[serde(default)]
+    pub title: Option<String>,
+    /// The lines of the file.
+    #[serde(default)]
+    pub lines: Vec<WrittenLine>,
+    /// When each line was first reached, and what it has seen last, by its number.
+    #[serde(default)]
+    pub began: BTreeMap<usize, Time>,
+    #[serde(default)]
+    pub seen: BTreeMap<usize, String>,
+    /// The line of each of the first calls, by the index of its invocation.
+    #[serde(default)]
+    pub calls: BTreeMap<usize, usize>,
+    /// How each command in the background has ended that has failed, if no step has asked for that.
+    #[serde(default)]
+    pub unexamined: Vec<Remark>,
+    /// The names that explanations use for keys and for nodes, by their numbers.
+    #[serde(default)]
+    pub keys: BTreeMap<u64, String>,
+    #[serde(default)]
+    pub node_names: BTreeMap<u16, String>,
+    /// The number of times that a command or a condition has met its expectation.
+    #[serde(default)]
+    pub met: u64,
+    /// Whether a step has shown something about the system since the last fault or repair began.
+    #[serde(default)]
+    pub is_tested_after_faults: bool,
+    /// The number of lines with steps, and of those whose steps have all happened.
     pub steps: usize,
     pub taken: usize,
     /// The step that has not come about, if there is one.
@@ -56,6 +92,38 @@ pub struct Remark {
     pub events: Vec<usize>,
 }
 
+impl Course {
+    /// Reads the course of a run; `None` if it has none.
+    pub fn read(run: &Path) -> Option<Course> {
+        files::optional_json(run, FILE)
+    }
+
+    /// Returns the line that has made the call with this invocation.
+    fn line_of_call(&self, invoked: usize) -> Option<usize> {
+        self.calls.get(&invoked).copied()
+    }
+
+    /// Returns the lines whose calls are part of an anomaly, in the order of these calls.
+    pub fn lines_of(&self, anomaly: &Anomaly) -> Vec<usize> {
+        let mut lines: Vec<usize> =
+            anomaly.events.iter().filter_map(|event| self.line_of_call(*event)).collect();
+        lines.dedup();
+        lines
+    }
+
+    /// Notes what a call, a command or a condition has seen when it met its expectation.
+    pub fn note_success(&mut self, line: &Line, seen: String) {
+        self.seen.insert(line.number, seen);
+        let Some(expectation) = line.expectation() else { return };
+        // A command in the background may have ended in any way.
+        let is_lenient = expectation.strength == Strength::Implied && line.in_background;
+        if !is_lenient && (expectation.is_required() || expectation.needs_success()) {
+            self.is_tested_after_faults = true;
+            self.met += u64::from(!matches!(line.step, Step::Call { .. }));
+        }
+    }
+}
+
 impl Remark {
     fn text(&self) -> String {
         format!("line {}, `{}`: {}", self.line, self.step, self.what)
@@ -76,16 +144,50 @@ pub fn conclude(reports: &mut Vec<Report>, course: Option<&Course>, history: &Hi
         let end = read_of_log.map_or(history.len(), |op| op.invoked);
         reports.extend(isolation(&history.entries()[..end], level));
     }
+    if !course.has_load {
+        add_torn_commits(reports, history);
+    }
+    for anomaly in reports.iter_mut().flat_map(|report| &mut report.anomalies) {
+        match &course.lines_of(anomaly)[..] {
+            [] => {}
+            [line] => anomaly.story += &format!("\nThis involves line {line} of the scenario."),
+            lines => anomaly.story += &format!("\nThis involves lines {} of the scenario.", listed(lines)),
+        }
+    }
     if course.stuck.is_some() {
         // These would only list what the missing steps have not done. A stall may explain the stuck step.
         reports.retain(|report| report.verdict != Verdict::Unknown || report.checker == super::stalls::NAME);
     } else if !course.has_load {
         reports.retain(|report| report.checker != COVERAGE && report.checker != OPERATIONS);
-        reports.push(coverage(history, missing_in_scenario(history)));
+        reports.push(coverage(history, missing_in_scenario(course, history)));
     }
 
     let has_anomaly = reports.iter().any(|report| report.verdict == Verdict::Invalid);
-    reports.push(report(course, has_anomaly, history));
+    let mut own = report(course, has_anomaly, history);
+    let first = reports.iter().chain([&own]).find_map(|report| report.anomalies.first());
+    if let Some(mistake) = first.and_then(|anomaly| mistakes::borne_out(course, anomaly, history)) {
+        own.summary += &format!("{BEFORE_MISTAKE}{mistake}");
+    }
+    reports.push(own);
+}
+
+/// Lets a torn commit lead the reports, if it is behind an anomaly of isolation. A checker of isolation would
+/// only tell it as a cycle of transactions.
+fn add_torn_commits(reports: &mut Vec<Report>, history: &History) {
+    let is_of_transactions = |anomaly: &Anomaly| {
+        let mut ops = anomaly.events.iter().filter_map(|event| history.invoked_by(*event));
+        ops.any(|op| op.call.kind() == CallKind::Txn)
+    };
+    if reports.iter().any(|report| report.checker == TornCommit.name())
+        || !reports.iter().flat_map(|report| &report.anomalies).any(is_of_transactions)
+    {
+        return;
+    }
+    let mut torn = TornCommit.check(history, &Budget::new(ISOLATION_BUDGET, usize::MAX));
+    torn.anomalies.retain(|anomaly| anomaly.name == TornCommit.name());
+    if !torn.anomalies.is_empty() {
+        reports.insert(0, torn);
+    }
 }
 
 /// Checks what the transactions of a commit protocol have read against the documented isolation level. The
@@ -122,10 +224,8 @@ fn report(course: &Course, has_anomaly: bool, history: &History) -> Report {
     if let Some(first) = course.violated.first() {
         summary = format!("line {} is violated; {summary}", first.line);
     }
-    if (has_anomaly || !course.violated.is_empty())
-        && let Some(mistake) = &course.likely_mistake
-    {
-        summary.push_str(&format!("{BEFORE_MISTAKE}{mistake}"));
+    if let Some(first) = course.unexamined.first() {
+        summary += &format!("; no step has asked how the command of line {} ended: {}", first.line, first.what);
     }
 
     let mut anomalies = Vec::new();
@@ -155,6 +255,11 @@ pub fn split_likely_mistake(report: &Report) -> Option<(&str, &str)> {
     if report.checker == NAME { report.summary.split_once(BEFORE_MISTAKE) } else { None }
 }
 
+/// Returns the likely mistake that a run has borne out.
+pub fn likely_mistake(reports: &[Report]) -> Option<&str> {
+    reports.iter().find_map(split_likely_mistake).map(|(_, mistake)| mistake)
+}
+
 /// Replaces the usual coverage of a run whose plan and operations are given, if each of them has done its
 /// part.
 pub fn excuse_brevity(reports: &mut [Report], history: &History) {
@@ -175,6 +280,9 @@ fn coverage(history: &History, missing: Option<String>) -> Report {
     }
     match missing.or_else(|| unread_key(history)) {
         Some(why) => Report::unknown(COVERAGE, why),
+        None if history.ops().len() == 0 => {
+            Report::valid(COVERAGE, "the steps have tried the system after its faults")
+        }
         None => {
             let successes = history.ops().filter(|op| op.outcome.is_ok()).count();
             Report::valid(
@@ -195,10 +303,22 @@ fn final_phase(history: &History) -> usize {
     entries.iter().position(|entry| entry.event == Event::Phase(Phase::Final)).unwrap_or(entries.len())
 }
 
-fn missing_in_scenario(history: &History) -> Option<String> {
+fn missing_in_scenario(course: &Course, history: &History) -> Option<String> {
     let final_phase = final_phase(history);
-    if !history.ops().any(|op| op.outcome.is_ok() && op.invoked < final_phase) {
-        return Some("no call of the scenario succeeded; add one such as `n1: write x -> ok`".to_owned());
+    let has_success = history.ops().any(|op| op.outcome.is_ok() && op.invoked < final_phase);
+    if !has_success && course.met == 0 && course.violated.is_empty() {
+        let remedy = "add one such as `n1: write x -> ok`, or a `must`";
+        return Some(format!("no call or command of the scenario succeeded; {remedy}"));
+    }
+    // Without calls that the final phase reads back, only the steps can show that the system works.
+    if history.ops().all(|op| op.invoked < final_phase) {
+        let remedy = "end the scenario with a step that must succeed, or with a `must`";
+        let is_tested = course.is_tested_after_faults || !course.violated.is_empty();
+        return if is_tested {
+            None
+        } else {
+            Some(format!("nothing was tried after the last fault; {remedy}"))
+        };
     }
     if !history.ops().any(|op| op.outcome.is_ok() && op.invoked > final_phase) {
         return Some("nothing succeeded after the last repair; see the nodes' logs".to_owned());

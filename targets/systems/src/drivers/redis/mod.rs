@@ -4,6 +4,10 @@
 //! answers a read for the master. A change that a writable replica has executed counts as on a master. In
 //! cluster mode, each call goes to the node of its client first, and from there to the node that has its key.
 
+mod verbatim;
+
+pub use verbatim::Verbatim;
+
 use super::budget::{Budget, ITEM, too_large};
 use super::generated::{self, Generated};
 use super::value_size::{self, ValueSize};

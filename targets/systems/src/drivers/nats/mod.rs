@@ -6,6 +6,10 @@
 //! the latest messages. So each read first requests the number of messages from the leader of the stream, and
 //! waits until the replica has as many.
 
+mod verbatim;
+
+pub use verbatim::Verbatim;
+
 use super::budget::{Budget, ITEM, check_tree};
 use super::{
     ClientEndpoint, Driver, connect, connection_failure, excerpt, failed, is_open, refused_login, unexpected,

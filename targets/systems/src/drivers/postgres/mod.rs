@@ -8,6 +8,10 @@
 //! A pooler may run each transaction in another session of the server. So the driver keeps no settings and no
 //! prepared statements in a session, and each transaction names its isolation level.
 
+mod verbatim;
+
+pub use verbatim::Verbatim;
+
 use super::limited_stream::LimitedStream;
 use super::sql::{Isolation, Rows, cas_outcome, elements_outcome, read_in_transaction, register_outcome};
 use super::{ClientEndpoint, Driver, connect, failed, unknown};
@@ -169,12 +173,7 @@ impl Connection {
         stream: LimitedStream,
     ) -> Result<Connection, Error> {
         let refusal = Arc::clone(&stream.refusal);
-        let mut config = Config::new();
-        config.user(&options.user).dbname(&options.database);
-        if let Some(password) = &options.password {
-            config.password(password);
-        }
-        let (client, connection) = config.connect_raw(stream, NoTls).await?;
+        let (client, connection) = options.config().connect_raw(stream, NoTls).await?;
         // It ends when the connection is closed or dropped; queries report its errors.
         tokio::spawn(connection);
         // Standbys do not support the level SERIALIZABLE, which may be the default of the server.
@@ -315,6 +314,16 @@ fn failure(call: &Call, error: &Error) -> Outcome {
 }
 
 impl Postgres {
+    /// Returns the options of a login.
+    fn config(&self) -> Config {
+        let mut config = Config::new();
+        config.user(&self.user).dbname(&self.database);
+        if let Some(password) = &self.password {
+            config.password(password);
+        }
+        config
+    }
+
     /// Returns the driver, unless a statement lacks one of its placeholders. That would look like a bug of
     /// the database.
     pub fn checked(self) -> Result<Postgres, String> {
