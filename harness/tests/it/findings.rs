@@ -109,5 +109,5 @@ documented!(new_findings, lines_of(NEW, "examples"), install(NEW, "omnipaxos-nod
     soak_postgres_1 soak_postgres_2 soak_postgres_3 soak_postgres_4 soak_sql_1 soak_sql_2 soak_redis_1
     soak_redis_2 soak_redis_3 soak_redis_4 soak_omnipaxos_1 soak_omnipaxos_2 soak_ovsdb_1 soak_ovsdb_2 soak_ovsdb_3 soak_ovsdb_4
     soak_pysyncobj_1 soak_pysyncobj_2 soak_pysyncobj_3 soak_pysyncobj_4 soak_rabbitmq_1 soak_rabbitmq_2
-    soak_gitea_1 soak_gitea_2 soak_chroma_1 soak_chroma_2
+    soak_bitronix_1 soak_bitronix_2 soak_gitea_1 soak_gitea_2 soak_chroma_1 soak_chroma_2
 ]);

@@ -69,6 +69,8 @@ mod remote_engines;
 mod requests;
 mod runs;
 mod saboteurs;
+mod scenario_commands;
+mod scenario_reports;
 mod scenarios;
 mod search;
 mod secrets;

@@ -172,6 +172,15 @@ fn scenario() {
 
 #[test]
 #[ignore = "real: needs ptrace, namespaces and Python"]
+fn scenario_of_commands() {
+    let project = project();
+    let steps = "n1: PUT /numbers/1/5\nrestart n1\nn1: POST /numbers/1/2, within 2s\nn1: GET /numbers/1 must have number = 7\n";
+    project.write("restart.scenario", steps);
+    check_row(&project, &[&simulated("--scenario restart.scenario")], ["empty", "hangs"]);
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
 fn scenario_of_custom_operations() {
     let project = project();
     project.write("restart.scenario", "n1: deposit {\"account\": 0}\nkill:n1\nstart n1\n");

@@ -13,7 +13,9 @@ use crate::explanation::{hints, phrase};
 use crate::objects::register::unique::{RegisterViolation, Zone};
 use crate::objects::violation::{ExplanationPart, ViolationKind};
 use crate::{Anomaly, Violation};
-use history::{Call, Event, EventNumber, FailReason, History, Key, NodeId, Op, Outcome, ProcessId, Reply, Value};
+use history::{
+    Call, Event, EventNumber, FailReason, History, Key, NodeId, Op, Outcome, ProcessId, Reply, Value,
+};
 
 /// The largest number of operations that an explanation lists.
 const MAX_LISTED: usize = 16;
@@ -426,13 +428,16 @@ impl<'h> OpExplainer<'h> {
         }
 
         let mut explanation = match (read.node, witness.node) {
-            (NodeId(0), _) | (_, NodeId(0)) => format!("{}, although {new} had replaced it.", describe_read(&read, self.key)),
+            (NodeId(0), _) | (_, NodeId(0)) => {
+                format!("{}, although {new} had replaced it.", describe_read(&read, self.key))
+            }
             (reader, other) => {
                 let verb = if is_acknowledgement { "acknowledged" } else { "returned" };
                 format!("{reader} returned {old} for {} after {other} had {verb} {new}.", self.key)
             }
         };
-        explanation += &format!(" First came {}, and then {}", self.full(&first_write), self.full(&second_write));
+        explanation +=
+            &format!(" First came {}, and then {}", self.full(&first_write), self.full(&second_write));
         if !is_acknowledgement {
             explanation += &format!(", which {} had seen", self.full(&witness));
         }

@@ -152,7 +152,8 @@ pub fn store_all(run: &RunResult, runs: u32) {
     let faults = Candidate::recorded(&run.test.spec, &run.file, &run.history).fault_count();
     if run.test.spec.scenario.is_some() || is_of_servers && (1..=READABLE_FAULTS).contains(&faults) {
         let requested = run.analysis.faults.iter().map(|attempt| attempt.at).collect();
-        let needed = NeededFaults { anomaly: name, events, requested, runs, elsewhere: false, is_shrunk: true };
+        let needed =
+            NeededFaults { anomaly: name, events, requested, runs, elsewhere: false, is_shrunk: true };
         // The results of the run are written next, and report a full disk.
         let _unwritten = run.run_directory.write_json(needed_faults::FILE, &needed);
     }

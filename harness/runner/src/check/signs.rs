@@ -6,9 +6,9 @@
 //! different workloads. The signs also list the kinds of faults of the run, and its *holds*: the places in a
 //! program at which a thread was stopped for a while.
 
-use super::{panic_places, scenario};
 use super::promises::{self, FaultEvidence};
 use super::rules::{self, OF_SUITE, PRINTED as OF_OUTPUT};
+use super::{panic_places, scenario};
 use crate::spec::faults::strikes;
 use crate::spec::rules::OF_COMMAND;
 use crate::stored;

@@ -9,10 +9,10 @@
 //! [`delete_node_data`] frees the disk space of a run once its data is no longer needed.
 
 use crate::check::analyze::Analysis;
+use crate::check::scenario::Names;
 use crate::report::junit::{self, Case, Outcome, Suite};
 use crate::report::page::ReportPage;
 use crate::report::{promises, text};
-use crate::check::scenario::Names;
 use crate::spec::{command, scenario};
 use crate::store::observations::Observations;
 use crate::store::run_directory::{RunDirectory, TestFile};

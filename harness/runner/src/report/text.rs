@@ -48,7 +48,8 @@ pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String
         "none" => "swarm: this seed injects no faults\n".to_owned(),
         list => format!("swarm: this seed injects {list}, about every {interval} ms\n"),
     };
-    let names = node_names(&file.application.nodes).map(|names| format!("nodes: {names}\n")).unwrap_or_default();
+    let names =
+        node_names(&file.application.nodes).map(|names| format!("nodes: {names}\n")).unwrap_or_default();
     let clients = match file.spec() {
         Some(spec) if spec.scenario.is_some() && file.workload == workloads::own::NONE => String::new(),
         _ => format!(", {}, workload {}", counted(file.concurrency, "client", "clients"), file.workload),
@@ -110,7 +111,8 @@ pub fn summary(
     if analysis.verdict == Verdict::Invalid
         && let Some(spec) = file.spec()
     {
-        let is_shrunk = spec.operations.is_some() || NeededFaults::read(path).is_some_and(|needed| needed.is_shrunk);
+        let is_shrunk =
+            spec.operations.is_some() || NeededFaults::read(path).is_some_and(|needed| needed.is_shrunk);
         let next = if !is_shrunk {
             "shrink"
         } else if spec.on.properties().replays_exactly {

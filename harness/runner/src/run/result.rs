@@ -86,7 +86,10 @@ impl RunResult {
         let RunResult { analysis, history, observations, .. } = self;
         let sources = Sources { analysis, history, observations, run: Some(&self.run_directory.path) };
         let first = analysis.first_anomaly()?;
-        Some(crate::check::scenario::Names::of(&self.run_directory.path, &self.file).apply(|| sources.course(first)))
+        Some(
+            crate::check::scenario::Names::of(&self.run_directory.path, &self.file)
+                .apply(|| sources.course(first)),
+        )
     }
 
     /// Returns the result as `tribunal test` prints it.

@@ -451,7 +451,8 @@ impl Rules {
             .iter()
             .any(|check| matches!(check.method, Method::Assertions { .. }) || check.name == "assertions");
         if self.has_compose && spec.on.properties().has_crash_points && !is_checked {
-            let is_requested = workload == NONE && !checks.iter().any(Check::is_load);
+            let is_requested =
+                workload == NONE && spec.scenario.is_none() && !checks.iter().any(Check::is_load);
             checks.push(Check {
                 timeout,
                 ..Check::implied("assertions", Method::Assertions { is_requested }, &[])

@@ -5,8 +5,8 @@
 //! JSON for each [`Report`], and kills the program if the connection is closed.
 
 use super::program::Report;
-use history::MembershipChange;
 use cluster::{Ending, SharedAnswer};
+use history::MembershipChange;
 use hmac::{Hmac, KeyInit, Mac};
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;

@@ -11,16 +11,14 @@
 mod commands;
 
 use crate::command;
+use crate::commands::remote::ControlRequest;
 use crate::commands::remote::Key;
 use crate::definition::Definition;
 use crate::drivers::{ClientEndpoint, Driver, RunFacts};
 use crate::outside_files::Findings;
 use crate::own_faults::{FaultState, OwnFault};
 use crate::reference::read_ready_file;
-use crate::commands::remote::ControlRequest;
-use crate::supervisor::{
-    ASSERTIONS_VARIABLE, MembersSpec, NodeSpec, Probe, RESTORES, SupervisorStatus,
-};
+use crate::supervisor::{ASSERTIONS_VARIABLE, MembersSpec, NodeSpec, Probe, RESTORES, SupervisorStatus};
 use crate::variables::Variables;
 use cluster::{
     Addresses, BoxFuture, ClockTimes, Commands, Connecting, Framing, HarnessError, MembershipInterface,

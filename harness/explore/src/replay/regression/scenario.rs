@@ -113,6 +113,10 @@ impl Steps {
     /// Returns whether the call at which a run is `stuck` got a proper answer, although not the awaited one.
     /// Returns `None` if the step has sent no call.
     fn is_answered(&self, stuck: &Remark, history: &History) -> Option<bool> {
+        // Nothing tells whether a command has failed by chance.
+        if matches!(self.line(stuck.line)?.step, Step::Command { .. }) {
+            return Some(false);
+        }
         let op = history.invoked_by(*stuck.events.first()?)?;
         let Step::Call { to, expectation: Some(expectation), .. } = &self.line(stuck.line)?.step else {
             return None;

@@ -324,7 +324,11 @@ impl Triage {
     }
 
     /// Splits the runs of one family where their smallest runs need different faults.
-    fn by_needs<'r>(&'r self, mut runs: Vec<(&'r TestLine, Vec<&'r str>)>, scenario: Option<&'r str>) -> Vec<Finding<'r>> {
+    fn by_needs<'r>(
+        &'r self,
+        mut runs: Vec<(&'r TestLine, Vec<&'r str>)>,
+        scenario: Option<&'r str>,
+    ) -> Vec<Finding<'r>> {
         let shrunk_of_family = self.shrunk.iter().filter(|shrunk| {
             runs.iter().any(|(line, symptoms)| {
                 line.test == shrunk.test && symptoms.contains(&shrunk.symptom.as_str())
@@ -459,6 +463,38 @@ fn with_consequences<'r>(mut families: Vec<FamilyRuns<'r>>, lines: &[&TestLine])
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn accepting_the_finding_of_one_scenario_excuses_no_other() {
+        let scenarios = [
+            None,
+            Some("figure-8"),
+            Some("figure-8:varied"),
+            Some("slow-clock+figure-8"),
+            Some("late-votes"),
+        ];
+        let mut lines = Vec::new();
+        for (scenario, seed) in scenarios.into_iter().zip(1..) {
+            let line = TestLine::showing(seed, "linearizable: stale read", "partition");
+            lines.push(TestLine { classic: scenario.map(str::to_owned), ..line });
+        }
+
+        let triage = Triage::default();
+        let findings = triage.findings(&lines);
+        let excused: Vec<Vec<bool>> = findings
+            .iter()
+            .map(|finding| lines.iter().map(|line| Known(vec![finding.entry(None)]).excuses(line)).collect())
+            .collect();
+        assert_eq!(findings[0].name(), "raft: linearizable: stale read, in figure-8");
+        assert_eq!(
+            excused,
+            [
+                [false, true, true, true, false],
+                [false, false, false, false, true],
+                [true, false, false, false, false]
+            ]
+        );
+    }
 
     /// Returns the seeds of each finding. Each run has its symptoms, its faults, and those that are left if
     /// it was shrunk.

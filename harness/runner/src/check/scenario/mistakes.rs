@@ -1,10 +1,12 @@
 //! Decides which comment `Likely mistake:` of a scenario a run bears out.
 //!
-//! Many bugs can break one scenario. So a comment above a step counts only if that step has gone wrong, and in
-//! the way that its kind suggests: a write must be lost for good, whereas a read must be wrong although
-//! nothing is lost. A comment above all steps counts for any wrong result, but not for an exit or a stall.
+//! Many bugs can break one scenario. So a comment above a step counts only if that step or an equal one below
+//! has gone wrong, and in the way that its kind suggests: a write must be lost for good, whereas a read must
+//! be wrong although nothing is lost. A comment above all steps counts for any wrong result, but not for an
+//! exit or a stall.
 
 use super::Course;
+use crate::spec::scenario::WrittenLine;
 use checkers::Anomaly;
 use history::{Call, History, Key, Op, Outcome, Reply};
 
@@ -16,11 +18,12 @@ pub fn borne_out<'c>(course: &'c Course, anomaly: &Anomaly, history: &History) -
         wrong_lines.extend(course.line_of_call(op.invoked));
     }
 
-    let of_step = course
-        .lines
-        .iter()
-        .filter(|line| wrong_lines.contains(&line.number))
-        .find_map(|line| line.likely_mistake.as_deref());
+    let wrong: Vec<&WrittenLine> =
+        course.lines.iter().filter(|line| wrong_lines.contains(&line.number)).collect();
+    let of_step = wrong.into_iter().find_map(|wrong| {
+        let equal = course.lines.iter().filter(|line| line.number <= wrong.number && line.text == wrong.text);
+        equal.rev().find_map(|line| line.likely_mistake.as_deref())
+    });
     let has_wrong_result = !ops.is_empty() || !course.violated.is_empty();
     of_step.or(course.likely_mistake.as_deref().filter(|_| has_wrong_result))
 }
@@ -43,9 +46,7 @@ fn is_lost(write: &Op<'_>, key: Key, history: &History) -> bool {
         return false;
     };
     let mut since = writes(key, history).filter(|other| other.invoked >= write.invoked);
-    let is_read = |other: Op<'_>| {
-        matches!(other.call, Call::Write { value, .. } if *read.outcome == Outcome::Ok(Reply::Read(Some(*value))))
-    };
+    let is_read = |other: Op<'_>| matches!(other.call, Call::Write { value, .. } if *read.outcome == Outcome::Ok(Reply::Read(Some(*value))));
     write.outcome.is_ok() && !since.any(is_read)
 }
 

@@ -225,7 +225,8 @@ fn report(course: &Course, has_anomaly: bool, history: &History) -> Report {
         summary = format!("line {} is violated; {summary}", first.line);
     }
     if let Some(first) = course.unexamined.first() {
-        summary += &format!("; no step has asked how the command of line {} ended: {}", first.line, first.what);
+        summary +=
+            &format!("; no step has asked how the command of line {} ended: {}", first.line, first.what);
     }
 
     let mut anomalies = Vec::new();

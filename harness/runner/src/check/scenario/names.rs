@@ -3,8 +3,8 @@
 
 use super::Course;
 use crate::store::run_directory::TestFile;
-use history::naming::with_nodes_and_keys;
 use history::Key;
+use history::naming::with_nodes_and_keys;
 use regex::{Captures, Regex};
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -785,12 +785,15 @@ function anomalies() {
       anomaly.cause ? causeInWords(anomaly.cause) : "", anomaly.course?.elsewhere ? sufficientFaults(anomaly.course) : "",
       anomaly.rule ? make("p", { class: "rule" }, anomaly.rule) : "", story,
       number === 0 && meta.scenario?.mistake ? make("p", { id: "mistake" }, make("b", {}, "Likely mistake: "), `${meta.scenario.mistake}.`) : "",
-      scenarioSteps(), panics(),
+      scenarioSteps(), meta.panics.are_telling ? panics() : "",
       anomaly.sequence ? sequence(anomaly.sequence) : "", anomaly.logs.length ? mergedLogs(anomaly.logs) : "", anomaly.svg && !anomaly.sequence ? picture : "",
+      meta.panics.are_telling || !meta.panics.shown.length ? "" : make("details", {}, make("summary", {}, "Exceptions that the nodes have logged"), panics()),
       steps.some(Boolean) ? make("details", { id: "steps", open: !isTold }, make("summary", {}, "Operations, faults and nodes in detail"), steps) : "");
     // The last lines are the nearest to the wrong result.
     const logs = document.querySelector("#merged .scroll");
     if (logs) logs.scrollTop = logs.scrollHeight;
+    const step = document.querySelector("#scenario :is(.violated, .involved)");
+    if (step) step.closest(".scroll").scrollTop = step.offsetTop - 120;
     for (const tab of document.querySelectorAll("[role=tab]")) tab.setAttribute("aria-selected", tab.dataset.kind === anomaly.name);
     toAnomaly();
   };

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 const ROW: usize = 18;
 /// The space for times, left of the first lifeline.
 const TIMES: usize = 105;
-/// The distance between two lifelines.
+/// The least distance between two lifelines.
 const COLUMN: usize = 68;
 /// The least space for labels, and the space for each character of a longer one.
 const LABELS: usize = 800;
@@ -23,7 +23,7 @@ impl Sequence {
         let mut columns: Vec<&String> = names.into_iter().collect();
         // The clients come first, and `n10` after `n9`.
         columns.sort_by_key(|name| (*name != CLIENTS, name.len()));
-        let left = TIMES + COLUMN * columns.len() - COLUMN / 2;
+        let left = TIMES + distance(&columns) * columns.len() - distance(&columns) / 2;
         let longest = self.rows.iter().map(|row| row.label().chars().count()).max().unwrap_or(0);
         let width = left + LABELS.max(CHARACTER * longest);
         let height = ROW * (self.rows.len() + 1) + 4;
@@ -64,9 +64,14 @@ impl Sequence {
     }
 }
 
+/// Returns the distance between two lifelines, which leaves room for their names.
+fn distance(columns: &[&String]) -> usize {
+    columns.iter().map(|name| (CHARACTER + 1) * (name.chars().count() + 1)).fold(COLUMN, usize::max)
+}
+
 /// Returns the horizontal position of the lifeline with this name.
 fn lifeline(columns: &[&String], name: &str) -> usize {
-    TIMES + COLUMN * columns.iter().position(|column| *column == name).unwrap_or(0)
+    TIMES + distance(columns) * columns.iter().position(|column| *column == name).unwrap_or(0)
 }
 
 /// Returns the arrows and symbols of a row.

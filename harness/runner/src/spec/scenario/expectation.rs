@@ -218,7 +218,8 @@ impl Wanted {
 impl Expectation {
     /// Returns whether it is about the way in which a command ends, and not just about its output so far.
     pub fn is_about_end(&self) -> bool {
-        self.strength != Strength::Implied && !matches!(self.expected, Expected::Text(_) | Expected::Pattern(_))
+        self.strength != Strength::Implied
+            && !matches!(self.expected, Expected::Text(_) | Expected::Pattern(_))
     }
 
     /// Returns the expectation of a command whose line has none.
@@ -313,6 +314,9 @@ impl Expectation {
             _ => (false, None),
         };
 
+        let is_text = matches!(self.expected, Expected::Text(_) | Expected::Pattern(_));
+        let is_silent = is_text && has_result && seen.text.trim().is_empty();
+        let detail = if is_silent { Some("there was no output".to_owned()) } else { detail };
         let is_code = matches!(self.expected, Expected::Exit(_) | Expected::Status(_));
         let is_decided = match seen.end {
             _ if matches => true,

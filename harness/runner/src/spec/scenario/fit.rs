@@ -115,6 +115,10 @@ impl Scenario {
                 .find(|(_, workload)| workload.names().contains(name))
                 .map(|(name, _)| name.clone());
         }
+        // Commands and conditions have their own expectations.
+        if kinds.is_empty() && !self.has_load && self.lines.iter().any(|line| line.step.is_tried()) {
+            return Some(workloads::own::NONE.to_owned());
+        }
         if self.calls().any(|(_, call)| appends_in_transaction(call)) {
             return Some("append".to_owned());
         }

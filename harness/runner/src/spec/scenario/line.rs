@@ -69,7 +69,13 @@ pub fn parse_line(number: usize, text: &str, results: &Results) -> Result<Vec<Li
     text::check_closed(text)?;
     let in_background = text.ends_with('&');
     let rest = text.strip_suffix('&').unwrap_or(text).trim_end();
-    let (rest, mut options) = take_options(rest)?;
+    let mut options = Options::default();
+    let rest = take_options(rest, &mut options)?;
+    // Options may also stand before the expectation.
+    let (action, expectation) =
+        rest.split_at(split_condition(rest).map_or(rest.len(), |(before, _)| before.len()));
+    let rest = take_options(action, &mut options)?.to_owned() + expectation;
+    let rest = rest.as_str();
     let (name, rest) = match rest.split_once('=') {
         Some((name, rest)) if is_word(name.trim()) => (Some(name.trim()), rest.trim()),
         _ => (None, rest),
@@ -150,8 +156,7 @@ impl Options {
 }
 
 /// Removes options such as `, within 5s` and `, 3 times` from the end of a line.
-fn take_options(mut text: &str) -> Result<(&str, Options), String> {
-    let mut options = Options::default();
+fn take_options<'t>(mut text: &'t str, options: &mut Options) -> Result<&'t str, String> {
     for offset in text::offsets_of(text, ",").into_iter().rev() {
         let (before, option) = text::around(text, offset, ",");
         let (first, rest) = first_word(option);
@@ -174,7 +179,7 @@ fn take_options(mut text: &str) -> Result<(&str, Options), String> {
         }
         text = before;
     }
-    Ok((text, options))
+    Ok(text)
 }
 
 pub fn parse_times(count: &str) -> Result<u32, String> {

@@ -4,30 +4,29 @@ use super::{Body, CommandKind, Scenario, Source, Step};
 use crate::spec::secrets::{OF_SCENARIO, Sources, add_fields, revealed};
 
 impl Source {
-pub(in crate::spec) fn add_secrets(&self, sources: &mut Sources) {
-    let text = revealed(&self.text).unwrap_or_else(|_| self.text.clone());
-    let lines = Scenario::parse(&text).map(|scenario| scenario.lines).unwrap_or_default();
+    pub(in crate::spec) fn add_secrets(&self, sources: &mut Sources) {
+        let text = revealed(&self.text).unwrap_or_else(|_| self.text.clone());
+        let lines = Scenario::parse(&text).map(|scenario| scenario.lines).unwrap_or_default();
 
-    let mut found = Sources::default();
-    for line in lines.iter().filter(|line| !line.is_repeated) {
-        match &line.step {
-            Step::Command { command, .. } => add_command(&command.kind, &mut found),
-            Step::ChangeStart(_, change) => {
-                for (name, value) in &change.settings {
-                    found.add_value(OF_SCENARIO, name, value);
+        let mut found = Sources::default();
+        for line in lines.iter().filter(|line| !line.is_repeated) {
+            match &line.step {
+                Step::Command { command, .. } => add_command(&command.kind, &mut found),
+                Step::ChangeStart(_, change) => {
+                    for (name, value) in &change.settings {
+                        found.add_value(OF_SCENARIO, name, value);
+                    }
                 }
+                _ => {}
             }
-            _ => {}
+        }
+        for secret in found.into_secrets() {
+            // A value that is filled in, or a variable of the shell, only computes a secret.
+            if !secret.text.contains(['{', '}']) && !secret.text.starts_with('$') {
+                sources.add_secret(OF_SCENARIO, &secret.text);
+            }
         }
     }
-    for secret in found.into_secrets() {
-        // A value that is filled in, or a variable of the shell, only computes a secret.
-        if !secret.text.contains(['{', '}']) && !secret.text.starts_with('$') {
-            sources.add_secret(OF_SCENARIO, &secret.text);
-        }
-    }
-}
-
 }
 
 fn add_command(command: &CommandKind, found: &mut Sources) {

@@ -190,15 +190,59 @@ fn a_list_of_scenarios_is_refused_with_a_remedy() {
 fn each_classic_scenario_names_its_story_and_its_mistake() {
     for classic in classics::ALL {
         let scenario = classic.source().parse().unwrap();
-        assert!(scenario.title.is_some() && scenario.likely_mistake.is_some(), "{}", classic.name);
+        let has_mistake = scenario.written.iter().any(|line| line.likely_mistake.is_some());
+        assert!(
+            scenario.title.is_some() && (has_mistake || scenario.likely_mistake.is_some()),
+            "{}",
+            classic.name
+        );
     }
+}
+
+/// A scenario with each kind of step that the classic ones lack.
+const OF_COMMANDS: &str = r#"stopped n3
+old = leader
+id = old: $ kvctl grant 5 | head -1 -> matches "lease (\w+)"
+n1: PUT /a/{{ id }} {"at": {{ i }}}, header "Key: 1" must have status 201, within 2s
+holder = n2: postgres BEGIN &
+holder: UPDATE t SET v = '{{ old.ip }}' -> ok, port sql
+repeat 3:
+    restart n1 with election_ms=500
+    leader must not be old, for 1s &
+    n1: redis XADD st * f v, 2 times
+wipe n2
+start load
+members must eventually contain n1+n2
+log of n1 must not match "panic"
+stop holder
+"#;
+
+#[test]
+fn a_block_is_written_out_and_its_size_is_limited() {
+    let scenario = Scenario::parse("repeat 2:\n  n1: read x\n  repeat 3:\n    wait 1s\nrepair").unwrap();
+    let numbers: Vec<usize> = scenario.lines.iter().map(|line| line.number).collect();
+    assert_eq!(numbers, [2, 4, 4, 4, 2, 4, 4, 4, 5]);
+
+    let huge = "repeat 10000:\n repeat 10000:\n  repeat 10000:\n   repair";
+    assert!(mistake(huge).contains("at most 20000 steps"), "{}", mistake(huge));
+    assert!(mistake("repeat 2:\nrepair").starts_with("1: "));
+}
+
+#[test]
+fn options_may_precede_the_expectation() {
+    assert_eq!(step("n1: GET /a, port admin must be ok"), step("n1: GET /a must be ok, port admin"));
 }
 
 /// Whatever is parsed means the same when its steps are written out again, and every mistake names a line of
 /// the text.
 #[test]
 fn changed_scenarios_are_read_or_refused_at_one_of_their_lines() {
-    const PIECES: [&str; 16] = [
+    const PIECES: [&str; 21] = [
+        "{{",
+        "}}",
+        "'",
+        "$",
+        "\n    ",
         " ",
         ":",
         "=",
@@ -216,12 +260,13 @@ fn changed_scenarios_are_read_or_refused_at_one_of_their_lines() {
         " failovers",
         "\n",
     ];
-    let raft = crate::spec::setup::system(&crate::spec::TestSpec::new("raft")).unwrap();
+    let etcd = crate::spec::setup::system(&crate::spec::TestSpec::new("etcd")).unwrap();
+    Scenario::parse(OF_COMMANDS).unwrap();
     let mut accepted = 0;
     for seed in 0..tiers::scaled(1_000, 100_000) {
         let mut rng = Rng::new(seed);
-        let mut letters: Vec<String> =
-            rng.pick(classics::ALL).unwrap().text.chars().map(String::from).collect();
+        let original = if seed % 2 == 0 { OF_COMMANDS } else { rng.pick(classics::ALL).unwrap().text };
+        let mut letters: Vec<String> = original.chars().map(String::from).collect();
         for _ in 0..=rng.below(3) {
             let index = rng.below(letters.len() as u64) as usize;
             letters[index] = rng.pick(&PIECES).unwrap().to_string();
@@ -232,10 +277,14 @@ fn changed_scenarios_are_read_or_refused_at_one_of_their_lines() {
         match Scenario::parse(&text) {
             Ok(scenario) => {
                 accepted += 1;
-                for line in &scenario.lines {
-                    assert_eq!(step(&line.text), line.step, "seed {seed}");
-                }
-                if let Err(mistake) = scenario.sample_plan(&raft, 5) {
+                let written: Vec<String> =
+                    scenario.written.iter().map(|line| line.indent(&line.text)).collect();
+                let again = Scenario::parse(&written.join("\n")).unwrap();
+                let steps = |scenario: &Scenario| {
+                    scenario.lines.iter().map(|line| line.step.clone()).collect::<Vec<_>>()
+                };
+                assert_eq!(steps(&again), steps(&scenario), "seed {seed}");
+                if let Err(mistake) = scenario.sample_plan(&etcd, 5) {
                     assert!(lines.contains(&mistake.line), "seed {seed}");
                 }
             }

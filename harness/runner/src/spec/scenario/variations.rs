@@ -93,10 +93,8 @@ fn in_a_row(first: &Scenario, second: &Scenario) -> Option<String> {
         return None;
     }
 
-    let mut text = head(&Scenario {
-        title: Some("Two classic scenarios in a row".to_owned()),
-        ..first.clone()
-    });
+    let mut text =
+        head(&Scenario { title: Some("Two classic scenarios in a row".to_owned()), ..first.clone() });
     for line in &first.lines {
         let _ = writeln!(text, "{}", line.text);
     }

@@ -6,17 +6,35 @@
 
 use super::text;
 use super::traffic::{Piece, Traffic};
+use crate::report::course::Sources;
 use crate::report::sequence::subject::Served;
+use crate::store::node_logs::{self, LogLine};
 use history::Time;
 use regex::Regex;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 /// A verb of a commit protocol, and the id in quotes that may follow it.
 static DECISION: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(?i-u)\b(prepare|commit|rollback|abort)\b(?: (?:transaction|prepared))?(?: ('[ -&(-~]+'|0x[0-9a-f,x]+))?")
         .expect("the pattern is constant")
 });
+
+/// How long after a rollback the log of its sender may explain it.
+const DELAY_OF_LOG: Duration = Duration::from_millis(100);
+
+/// Returns the first line about a rollback that a node has logged after sending one. It may tell why.
+pub fn reason(piece: &Piece, sources: Sources<'_>) -> Option<LogLine> {
+    static ROLLBACK: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(?i-u)roll(?:ed|ing)? ?back|abort").expect("the pattern is constant"));
+    if !ROLLBACK.is_match(&text::beginning(&piece.bytes)) {
+        return None;
+    }
+    let period = piece.time..=piece.time + DELAY_OF_LOG;
+    let lines = node_logs::read(sources.run?, sources.observations.epoch_ns?, &period);
+    lines.into_iter().find(|line| line.node.to_string() == piece.node && ROLLBACK.is_match(&line.text))
+}
 
 /// Returns the indexes of these messages until the time `end`, without retries. `carriers` are the pieces with
 /// the values of the transaction.

@@ -90,7 +90,8 @@ fn answer_to<'t>(period: &RangeInclusive<Time>, traffic: &'t Traffic) -> Option<
 /// Returns the rows of the nodes, and what they leave out.
 pub fn rows(subject: &Subject<'_>, traffic: &Traffic, sources: Sources<'_>) -> (Vec<Row>, Vec<String>) {
     let full_at = traffic.full_at.filter(|time| *time <= subject.end);
-    let mut drawing = Drawing { subject, traffic, texts: BTreeMap::new(), notes: Vec::new(), has_decisions: false };
+    let mut drawing =
+        Drawing { subject, traffic, texts: BTreeMap::new(), notes: Vec::new(), has_decisions: false };
     let mut omitted = Vec::new();
     let all: Vec<Write> = sources.history.ops().flat_map(|op| writes_of(&op, sources)).collect();
 
@@ -118,7 +119,7 @@ pub fn rows(subject: &Subject<'_>, traffic: &Traffic, sources: Sources<'_>) -> (
             }
         }
         if served.op.call.kind() == CallKind::Txn {
-            drawing.add_decisions(served, &carriers);
+            drawing.add_decisions(served, &carriers, sources);
         }
         // What a node sends for a read says little beside the way of a write.
         if !is_found && !(served.op.call.kind() == CallKind::Txn && drawing.has_decisions) {
@@ -185,12 +186,16 @@ impl Drawing<'_> {
 
     /// Chooses the messages that prepare, commit and roll back a transaction, and their replies. `carriers`
     /// are the pieces with its values.
-    fn add_decisions(&mut self, served: &Served<'_>, carriers: &[usize]) {
+    fn add_decisions(&mut self, served: &Served<'_>, carriers: &[usize], sources: Sources<'_>) {
         let pieces = &self.traffic.pieces;
         let no_trail = Trail { occurrences: Vec::new(), is_confirmed: false };
         for index in decisions::of(served, carriers, self.traffic, self.subject.end) {
             self.has_decisions = true;
             self.texts.insert(index, content(&pieces[index]));
+            if let Some(line) = decisions::reason(&pieces[index], sources) {
+                let text = format!("logs “{}”", shortened(&line.text, 2 * LONGEST));
+                self.notes.push(Row::new(line.time, RowKind::Note, vec![pieces[index].node.clone()], text));
+            }
             if let Some(reply) = self.next_message_back(index, &no_trail) {
                 self.texts.entry(reply).or_insert_with(|| as_next(&pieces[reply]));
             }

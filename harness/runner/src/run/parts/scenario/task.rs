@@ -261,7 +261,8 @@ impl<'r> Task<'r> {
                 if !state.clients.nodes.contains(&node) {
                     return Err(format!("{} serves no clients", attempts.names.described_node(node)));
                 }
-                let Some(number) = attempts.calls.send(self.line.number, call, node, self.timeout(times, now, state), state)
+                let Some(number) =
+                    attempts.calls.send(self.line.number, call, node, self.timeout(times, now, state), state)
                 else {
                     return Ok(Begun::Nothing(
                         "no client of the node was free (raise --concurrency)".to_owned(),

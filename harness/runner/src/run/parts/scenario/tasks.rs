@@ -139,11 +139,17 @@ impl<'r> Tasks<'r> {
             });
             let line = scenario.lines.iter().rfind(|line| line.result.as_ref() == Some(name));
             let seen = named.seen();
-            if let Some(line) = line.filter(|line| line.in_background && matches!(line.step, Step::Command { .. }))
+            if let Some(line) =
+                line.filter(|line| line.in_background && matches!(line.step, Step::Command { .. }))
                 && !is_examined
                 && seen.end != End::Success
             {
-                remarks.push(Remark { line: line.number, step: line.text.clone(), what: seen.summary, events: Vec::new() });
+                remarks.push(Remark {
+                    line: line.number,
+                    step: line.text.clone(),
+                    what: seen.summary,
+                    events: Vec::new(),
+                });
             }
         }
         remarks
