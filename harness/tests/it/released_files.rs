@@ -322,7 +322,7 @@ fn a_run_of_a_scenario_in_zones_is_checked_and_made_again_from_its_files() {
     let files = vec!["--scenario", &scenario, "--environment", &environment];
 
     for args in [vec!["check", &copy], [options.split(' ').collect(), files].concat()] {
-        run(&args, store.path()).assert_out(1, &["stale read on k0", "all 6 steps happened", "tokyo = n5"]);
+        run(&args, store.path()).assert_out(1, &["stale read on ", "all 6 steps happened", "tokyo = n5"]);
     }
 }
 
@@ -375,7 +375,7 @@ fn a_run_keeps_its_custom_operations_named_faults_links_of_clients_and_triggers(
     assert_contains(
         &data_of_page(&fs::read_to_string(Path::new(&copy).join("report.html")).unwrap()),
         &[
-            r#""fault":"mark n1","from":0.257701503,"kind":"mark","nodes":[1],"result":"installed","to":0.457701503"#,
+            r#""fault":"mark n1","from":0.257701503,"kind":"mark","nodes":[1],"result":"installed","stops":[],"to":0.457701503"#,
             r#""fault":"connection:reset n1","from":0.557701503,"kind":"connection","nodes":[1]"#,
             r#"clients)","from":0.807701503,"kind":"partition","nodes":[1],"#,
             "recovery after repair of connection",

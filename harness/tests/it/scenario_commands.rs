@@ -81,6 +81,23 @@ fn commands_and_verbs_repeat_exactly_in_the_simulator() {
 }
 
 #[test]
+#[ignore = "real: needs ptrace, namespaces and Redis"]
+fn an_attempt_that_hangs_does_not_use_up_the_time() {
+    let steps = r#"n1: $ mkdir {{ data }}/once && sleep 100; echo done must eventually contain "done""#;
+    project_with(REDIS, steps).expect(0, &test("--on sim"));
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Redis"]
+fn a_node_may_exit_only_if_the_scenario_says_so() {
+    let steps = "n1: redis SHUTDOWN -> any\nn1 must eventually not be ready\nstart n1\nn1: redis PING";
+    project_with(REDIS, steps).run(&test("--on sim")).assert_out(1, &["n1 exited"]);
+    project_with(REDIS, &format!("n1 may exit\n{steps}")).expect(0, &test("--on sim"));
+    project_with(REDIS, "n1 may exit\nn1: redis SHUTDOWN -> any\nwait 1s\nall: redis PING must be ok")
+        .expect(0, &test("--on sim"));
+}
+
+#[test]
 #[ignore = "real: needs root and Redis"]
 fn commands_and_verbs_work_on_processes() {
     check_all_verbs("--on local");
@@ -227,6 +244,6 @@ fn commands_are_shrunk_keep_their_secrets_and_need_consent_elsewhere() {
 
     let other = Project::empty();
     other.write("bug.scenario", "test redis --nodes 1 --on local\nn1: $ touch ran");
-    other.run("replay bug.scenario").assert_err(254, &["--trust"]);
+    other.run("replay bug.scenario").assert_out(255, &["--trust"]);
     assert!(!other.path("ran").exists());
 }

@@ -108,6 +108,9 @@ pub trait Cluster {
         Err(NEEDS_DEFINITION.to_owned())
     }
 
+    /// Lets these nodes exit by themselves from now on. Such a node is then no member until it is started.
+    fn allow_exits(&mut self, _nodes: &[NodeId]) {}
+
     /// Lets time pass until an event arrives, and returns the event; `None` if `until` is reached first.
     /// Events that have already arrived are returned at once.
     ///

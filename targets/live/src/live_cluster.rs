@@ -98,6 +98,8 @@ pub struct ClusterOptions {
     pub thread_delays: Option<Duration>,
     /// The nodes that begin stopped. Until their first start, they count as spares.
     pub stopped: Vec<NodeId>,
+    /// How long a node may take to exit after SIGTERM, if that is not the usual time.
+    pub stop_time: Option<Duration>,
 }
 
 /// What exists only between the start and the stop of a cluster.
@@ -270,7 +272,9 @@ impl<G: Platform> LiveCluster<G> {
             }
         }
 
-        let injector = Arc::new(Injector::new(Arc::clone(&cluster), rng));
+        let mut injector = Injector::new(Arc::clone(&cluster), rng);
+        injector.stop_time = self.options.stop_time;
+        let injector = Arc::new(injector);
         let (faults, requests) = unbounded_channel();
 
         let lost_hosts = Arc::new(LostHosts::new(Arc::clone(&injector)));
@@ -610,6 +614,13 @@ impl<G: Platform> Cluster for LiveCluster<G> {
             );
         }
         commands::of_system(cluster)?.change_start(node, change)
+    }
+
+    fn allow_exits(&mut self, nodes: &[NodeId]) {
+        let Some(Running { cluster, .. }) = &self.running else { return };
+        for node in nodes.iter().filter_map(|id| cluster.nodes.get(id)) {
+            node.allow_exits();
+        }
     }
 
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {

@@ -96,6 +96,8 @@ struct Transition {
     kind: Option<TransitionKind>,
     /// Describes the last exit during the transition.
     exit: Option<String>,
+    /// Whether the user expects the node to exit, in any transition or in none.
+    may_exit: bool,
 }
 
 /// The membership change of one node.
@@ -353,6 +355,7 @@ impl Node {
                 // While the node joins or leaves, only a crash is reported at once. Other exits are
                 // remembered.
                 match transition.kind {
+                    _ if transition.may_exit && !ended.is_some_and(has_crashed) => state.is_withheld = true,
                     None if self.hosts.restarts(self.id(), ended.is_none_or(|end| !end.success())) => {
                         tracing::warn!(
                             "{} has exited, and is started again as its restart policy says: {how}",
@@ -393,7 +396,15 @@ impl Node {
     /// Begins a transition, or ends the current one. Returns a description of the node's last exit during the
     /// previous transition, if there was one.
     pub fn set_transition(&self, kind: Option<TransitionKind>) -> Option<String> {
-        std::mem::replace(&mut *self.transition.lock(), Transition { kind, exit: None }).exit
+        let mut transition = self.transition.lock();
+        transition.kind = kind;
+        transition.exit.take()
+    }
+
+    /// From now on the node may exit, unless it crashes. It is then no part of the cluster until it is
+    /// started again.
+    pub fn allow_exits(&self) {
+        self.transition.lock().may_exit = true;
     }
 
     /// Sends a signal to the node's process, if there is one and `mark` returns true; `mark` also updates the

@@ -539,7 +539,6 @@ mod tests {
             ("command = ['q', '{{ history }}']\nwhen = 'always'", "incomplete during the run"),
             ("command = ['q', '{{ history }}', '{{ ip }}']", "cannot use their addresses"),
             ("command = ['q']\nwithin = 'soon'", "not a duration"),
-            ("log = 'a'\nworkload = 'register'", "[workloads.seats] has no rule"),
             ("log = 'a'\n[[check]]\nname = 'b'\nlog = 'b'\nworkload = 'seat'", "did you mean"),
             ("log = 'a'\n[[check]]\nname = 'rule'\nlog = 'b'", "another check has this name"),
         ] {

@@ -188,6 +188,9 @@ fn custom_workload(
 /// If there is no system of that name, or it cannot run on the target.
 pub fn system(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
     let system = compose::of_test(spec).map_err(|error| {
+        if std::path::Path::new(&spec.system).is_file() {
+            return error;
+        }
         let hint = suggest::hint(&spec.system, systems::names());
         HarnessError { why: error.why + &hint, ..error }
     })?;

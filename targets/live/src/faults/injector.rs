@@ -47,6 +47,8 @@ pub struct Injector {
     /// Held from SIGSTOP or SIGCONT until the kernel shows its effect, so that the opposite signal cannot
     /// undo it before.
     pub pausing: Arc<tokio::sync::Mutex<()>>,
+    /// How long a node may take to exit after SIGTERM, if that is not the usual time.
+    pub stop_time: Option<std::time::Duration>,
 }
 
 impl Injector {
@@ -65,6 +67,7 @@ impl Injector {
             pending: AtomicUsize::new(0),
             crash_points: CrashPoints::default(),
             own_faults: Mutex::default(),
+            stop_time: None,
             pod_turns: Turns::default(),
             pausing: Arc::default(),
         }

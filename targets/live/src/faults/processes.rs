@@ -51,7 +51,7 @@ pub fn kill(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     })
 }
 
-/// Terminates these nodes (SIGTERM), and kills those that have not exited after [`SIGNAL_TIMEOUT`].
+/// Terminates these nodes (SIGTERM), and kills those that have not exited in time.
 pub fn terminate(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     // A frozen process does not react to SIGTERM.
     for id in nodes {
@@ -64,13 +64,13 @@ pub fn terminate(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     }
     let sent = Instant::now();
     let hosts = Arc::clone(&injector.cluster.hosts);
+    let usual = (Signal::SIGTERM, injector.stop_time.unwrap_or(SIGNAL_TIMEOUT));
     Box::pin(async move {
         let mut seen = notes(skipped);
         let mut doubts = Vec::new();
         for (node, process) in signalled {
             let subject = format!("{}, process {},", node.id(), process.pid);
-            let (signal, patience) =
-                hosts.graceful_stop(node.id()).unwrap_or((Signal::SIGTERM, SIGNAL_TIMEOUT));
+            let (signal, patience) = hosts.graceful_stop(node.id()).unwrap_or(usual);
             let end = process.clone().wait_for_exit(patience.saturating_sub(sent.elapsed())).await;
             match end {
                 // By the convention of shells, a process that a signal has ended exits with 128 + its number.

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 pub struct ProcessState {
     /// Whether no process may be started any more, because the run is ending.
     pub refuses_starts: bool,
-    /// Whether the node begins stopped, and was not started yet.
+    /// Whether the node begins stopped or has exited with permission, and was not started since.
     pub is_withheld: bool,
     /// Whether a process is being started.
     pub starting: bool,

@@ -59,6 +59,8 @@ pub struct Request<'r> {
     pub thread_delays: Option<Duration>,
     /// The nodes that begin stopped.
     pub stopped: Vec<history::NodeId>,
+    /// How long a node may take to exit after SIGTERM, if that is not the usual time.
+    pub stop_time: Option<Duration>,
     /// Whether a scenario runs command lines on the nodes.
     pub has_command_lines: bool,
     /// The simulator of a protocol that is not in the catalogue.
@@ -124,6 +126,7 @@ impl Request<'_> {
             clock_faults: false,
             thread_delays: None,
             stopped: Vec::new(),
+            stop_time: None,
             has_command_lines: false,
             simulator: None,
             client: None,

@@ -44,6 +44,7 @@ pub fn cluster<G: Platform + 'static>(
         clients: request.clients,
         thread_delays: request.thread_delays,
         stopped: request.stopped.clone(),
+        stop_time: request.stop_time,
     };
     Ok(Box::new(cluster.with_spares(request.spares)))
 }

@@ -14,6 +14,9 @@ use systems::drivers::RunFacts;
 use workloads::own::NONE;
 use workloads::{Generator, Settings};
 
+/// A scenario waits for each step, so it can give a node nearly as long to shut down as Kubernetes does.
+const STOP_TIME_IN_SCENARIOS: std::time::Duration = std::time::Duration::from_secs(25);
+
 impl Resolved {
     /// Describes the cluster of the test. `run` is its run directory, unless it runs without files.
     ///
@@ -33,6 +36,7 @@ impl Resolved {
             names: &self.application.nodes,
             spares: self.spares,
             stopped: self.stopped.clone(),
+            stop_time: self.scenario.as_ref().map(|_| STOP_TIME_IN_SCENARIOS),
             has_command_lines: self.scenario.as_ref().is_some_and(|scenario| scenario.has_command_lines()),
             home: run.map(Path::to_owned).unwrap_or_default(),
             bug: self.bug,

@@ -197,6 +197,7 @@ fn parse_steps(text: &str, results: &Results) -> Result<Vec<Step>, String> {
     }
 
     let step = match (first, rest) {
+        _ if let Some(nodes) = text.strip_suffix(" may exit") => Step::MayExit(parse_nodes(nodes)?),
         ("start", "load") => Step::Load(true),
         ("stop", "load") => Step::Load(false),
         ("stop", _) if results.contains(rest) => Step::End(rest.to_owned()),
@@ -367,7 +368,13 @@ fn of_nodes(subject: &Subject, phrase: &Phrase<'_>) -> Result<Expectation, Strin
         (Subject::Nodes(nodes), "be", "leader") => {
             return Err(format!("write `leader must be {}`", nodes.join("+")));
         }
-        (Subject::Nodes(_), _, "ok" | "fail" | "running") | (Subject::Nodes(_), "have" | "match", _) => {
+        (Subject::Nodes(nodes), _, "running") => {
+            let name = nodes.join("+");
+            return Err(format!(
+                "no command has the name {name}; of a node, write `{name} must be ready` or `must not be ready`"
+            ));
+        }
+        (Subject::Nodes(_), _, "ok" | "fail") | (Subject::Nodes(_), "have" | "match", _) => {
             return Err("no call or command has this name; give one, as in `r = n1: $ kvctl failover`. A node can be \
                         `ready`, and a custom fault has no expectation"
                 .to_owned());

@@ -253,6 +253,8 @@ pub enum Step {
     Load(bool),
     /// Changes how these stopped nodes are started.
     ChangeStart(Nodes, StartChange),
+    /// From now on it is no anomaly if these nodes exit by themselves.
+    MayExit(Nodes),
     /// A fault or the repair of a kind, in the notation of faults.
     Fault(String),
     RepairAll,

@@ -131,6 +131,10 @@ impl<'c> StepChecker<'c> {
             }
             Step::Load(runs) => self.has_load = *runs,
             Step::ChangeStart(nodes, change) => self.check_change(nodes, change)?,
+            Step::MayExit(nodes) => {
+                self.definition("`may exit`")?;
+                self.check_nodes(nodes)?;
+            }
             Step::Start(nodes) | Step::Resume(nodes) => self.check_nodes(nodes)?,
             Step::Fault(fault) => self.add_fault(fault)?,
             Step::Connect(groups) => {

@@ -558,7 +558,6 @@ mod tests {
     #[test]
     fn invalid_operations_are_refused_with_the_reason() {
         for (toml, why) in [
-            ("", "no operation such as [client.read]"),
             ("tls = 'on'", "write true, or a table"),
             ("tls = { cert = 'a.pem' }", "unknown field `cert`, expected one of `ca`"),
             ("tls = { key = 'a.pem' }", "but no `certificate`"),

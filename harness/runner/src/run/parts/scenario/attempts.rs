@@ -57,6 +57,13 @@ pub struct Origin<'r> {
     pub count: u64,
 }
 
+impl Origin<'_> {
+    /// Returns its result before there is an outcome.
+    pub fn pending(self) -> Named {
+        Named { origin: (self.line.number, self.count), node: self.node, ..Named::default() }
+    }
+}
+
 /// Adds a note to the history, and returns the index that its event will have.
 pub fn note(line: &Line, node: Option<NodeId>, text: &str, state: &mut State<'_>) -> usize {
     let index = state.journal.events.next_index() as usize + state.requests.notes.len();
@@ -102,7 +109,7 @@ impl Attempts<'_> {
             let state = Progress::Running(execution.answer.clone());
             self.results.insert(
                 name.clone(),
-                Named { node: of.node, state, session: own_session, events: vec![event] },
+                Named { state, session: own_session, events: vec![event], ..of.pending() },
             );
         }
         Ok(Attempt::Command(execution, Some(event)))
@@ -168,15 +175,11 @@ impl Attempts<'_> {
         if let Some(name) = &of.line.result {
             seen.value =
                 of.line.expectation().and_then(|expected| expected.captured(&seen)).unwrap_or(seen.value);
-            let named = self.results.entry(name.clone()).or_default();
+            let named = self.results.entry(name.clone()).or_insert_with(|| of.pending());
             // A later line may have given the name to something else.
-            if named.events.first().is_none_or(|first| Some(first) <= events.first()) {
-                *named = Named {
-                    node: of.node,
-                    state: Progress::Ended(seen),
-                    session: named.session.take(),
-                    events,
-                };
+            if named.origin == of.pending().origin {
+                let session = named.session.take();
+                *named = Named { state: Progress::Ended(seen), session, events, ..of.pending() };
             }
         }
         Ok(Some(shown))

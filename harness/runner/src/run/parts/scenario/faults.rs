@@ -67,6 +67,9 @@ fn failure(fault: &Fault, result: &Injection, origin: &Origin) -> Option<String>
         Injection::Skipped(why) => Some(format!("{name} was skipped: {why}")),
         // A node is started in the background because it may not become ready without the others.
         Injection::Doubtful(_) if origin.in_background && matches!(fault, Fault::Start { .. }) => None,
+        Injection::Doubtful(why) if matches!(fault, Fault::Start { .. }) => Some(format!(
+            "its result is doubtful (if the node needs later steps to become ready, end the line with `&`): {why}"
+        )),
         Injection::Doubtful(why) if fault.is_repair() => Some(format!("its result is doubtful: {why}")),
         Injection::Doubtful(why) if was_unused(fault.kind(), why) => None,
         Injection::Doubtful(why) => Some(format!("{name} is doubtful: {why}")),

@@ -10,6 +10,8 @@ pub const FIRST_LIMIT: Duration = Duration::from_secs(30);
 /// How many failovers a step may take afterwards, and the least time that this gives it.
 const FAILOVERS_OF_LIMIT: u32 = 20;
 const SHORTEST_LIMIT: Duration = Duration::from_secs(5);
+/// How much longer than a node a step waits for a start, so that it can tell why the node was not ready.
+const START_MARGIN: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy)]
 pub struct Limits {
@@ -44,6 +46,7 @@ impl Limits {
             Some(_) if self.added.is_zero() && !may_be_slow => {
                 (FAILOVERS_OF_LIMIT * failover).max(SHORTEST_LIMIT)
             }
+            _ if line.step.is_fault() => self.start + START_MARGIN + self.added,
             _ => self.start + self.added,
         };
         let limit = within.map_or(usual.max(self.patience.unwrap_or_default()), |within| within + self.added);

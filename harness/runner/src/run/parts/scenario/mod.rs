@@ -270,6 +270,11 @@ impl<'r> ScenarioSteps<'r> {
                 faults::change_start(line, &names.resolve(words, state), change, state)
                     .map_or_else(Poll::Stuck, |()| Poll::Done)
             }
+            Step::MayExit(words) => {
+                let nodes = names.resolve(words, state);
+                state.cluster.allow_exits(&nodes);
+                Poll::Done
+            }
             Step::Wait(wait) => self.poll_wait(wait, executor, now, state),
             _ if !self.current.has_requested_faults => {
                 self.current.has_requested_faults = true;

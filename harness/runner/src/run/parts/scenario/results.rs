@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 /// The last call or command with a name.
 #[derive(Default)]
 pub struct Named {
+    /// The number of its line, and how often that was taken.
+    pub origin: (usize, u64),
     pub node: Option<NodeId>,
     pub state: Progress,
     /// The connection of a statement in the background, with its driver.

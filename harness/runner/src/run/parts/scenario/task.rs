@@ -2,10 +2,9 @@
 
 use super::LOOK_INTERVAL;
 use super::attempts::{Attempt, Attempts, Origin, Shown, note};
-use super::results::Named;
 use crate::check::scenario::Remark;
 use crate::run::engine::State;
-use crate::spec::scenario::{End, Expectation, Expected, Line, Step, Strength, Subject, Target};
+use crate::spec::scenario::{CommandKind, End, Expectation, Expected, Line, Step, Strength, Subject, Target};
 use cluster::Ending;
 use history::{NodeId, Time};
 use std::time::Duration;
@@ -178,7 +177,7 @@ impl<'r> Task<'r> {
                 Begun::Attempt if matches!(self.line.step, Step::Call { .. }) => {
                     return Ok(Err(self.overlap(times, state)));
                 }
-                Begun::Attempt => return Ok(Err(self.deadline(times))),
+                Begun::Attempt => return Ok(Err(self.deadline(times).min(self.overlap(times, state)))),
                 Begun::Look(shown) => return Ok(self.judge(shown, times, now, state).ok_or(self.due)),
                 Begun::Nothing(lacking) => Some(lacking),
             }
@@ -187,7 +186,7 @@ impl<'r> Task<'r> {
         // A call ends by itself.
         if !self.open.is_empty() {
             let next = if lacking.is_some() || now >= deadline { Time::NEVER } else { due };
-            return Ok(Err(if has_command { deadline } else { next }));
+            return Ok(Err(if has_command { deadline.min(next) } else { next }));
         }
         if now < deadline {
             return Ok(Err(deadline.min(if lacking.is_some() { now + LOOK_INTERVAL } else { due })));
@@ -219,13 +218,22 @@ impl<'r> Task<'r> {
         if self.demands_result() { Outcome::Violated(remark) } else { Outcome::Impossible(remark) }
     }
 
-    /// Returns when a further call begins beside those that are open. Otherwise one that hangs would use up
-    /// the time of a `must`, although the system has recovered meanwhile.
+    /// Returns when a further attempt begins beside those that are open. Otherwise one that hangs would use
+    /// up the time of a `must`, although the system has recovered meanwhile.
     fn overlap(&self, times: Times, state: &State<'_>) -> Time {
-        let may_overlap = self.demands_result()
-            && self.met.is_none()
-            && self.line.expectation().is_some_and(Expectation::needs_success)
-            && matches!(&self.line.step, Step::Call { call, .. } if call.is_repeatable() || self.is_custom_read);
+        let Some(expectation) = self.line.expectation() else { return Time::NEVER };
+        let is_repeatable = match &self.line.step {
+            Step::Call { call, .. } => call.is_repeatable() || self.is_custom_read,
+            Step::Command { to: Target::Session(_), .. } => false,
+            // A program may need its time, and may not bear a second one beside it.
+            Step::Command { command, .. } if matches!(command.kind, CommandKind::Line(_)) => {
+                expectation.is_eventual
+            }
+            Step::Command { .. } => self.line.is_eventual() && !self.line.in_background,
+            _ => false,
+        };
+        let may_overlap =
+            is_repeatable && self.demands_result() && self.met.is_none() && expectation.needs_success();
         match self.attempted {
             Some(attempted) if may_overlap => attempted + state.config.timeout.max(times.limit / 5),
             _ => Time::NEVER,
@@ -269,7 +277,7 @@ impl<'r> Task<'r> {
                     ));
                 };
                 if let Some(name) = &self.line.result {
-                    attempts.results.insert(name.clone(), Named::default());
+                    attempts.results.insert(name.clone(), self.origin(Some(node)).pending());
                 }
                 Attempt::Call(number)
             }
