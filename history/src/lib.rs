@@ -21,6 +21,7 @@ pub mod pieces;
 mod quantile;
 mod recorder;
 mod rng;
+pub mod steps;
 mod stored;
 pub mod suggest;
 pub mod text;

@@ -165,6 +165,8 @@ const RULES: &[(&str, &str)] = &[
     ("descending id", "An id must be greater than those that were given out before."),
     ("two leaders in one term", "A term must have at most one leader."),
     ("election safety", "A term must have at most one leader."),
+    ("monotonic status", "The term and the indexes of a node must not go back while it runs."),
+    ("state machine safety", "Nodes that have applied the same entries must have the same state."),
     ("term went backwards", "A node must never return to an older term."),
     ("two holders", "A lock must have at most one holder."),
     ("acquired twice", "A lock must have at most one holder."),

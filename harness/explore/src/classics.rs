@@ -3,14 +3,17 @@
 use super::Listener;
 use super::parallel::{self, Workers};
 use super::sweep::classics::is_built_in;
-use super::sweep::one_test;
+use super::sweep::{self, one_test};
+use crate::Conclusion;
 use checkers::Verdict;
 use cluster::HarnessError;
+use history::Rng;
 use runner::check::promises::{Promises, Standing};
 use runner::check::scenario::NOT_TESTED;
 use runner::report::junit::{self, Case, Outcome, Suite};
 use runner::report::promises;
 use runner::spec::scenario::classics::{self, Classic};
+use runner::spec::scenario::interruptions;
 use runner::spec::{TestSpec, command, passwords, setup};
 use runner::store::run_directory::create_numbered;
 use runner::store::{files, in_use};
@@ -18,6 +21,7 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
+use systems::SystemSpec;
 
 /// The value of `--scenario` that stands for all classic scenarios.
 pub const ALL: &str = "classic";
@@ -25,6 +29,10 @@ pub const ALL: &str = "classic";
 pub const JUNIT_FILE: &str = "junit.xml";
 /// The number of seeds with which a scenario is tried until it comes about.
 pub(crate) const ATTEMPTS: u64 = 3;
+
+/// The number of interruptions that each operation gets.
+const SAMPLE_OF_PROTOCOL: usize = 10;
+const SAMPLE_OF_SERVER: usize = 2;
 
 /// The classic scenarios of one test.
 pub struct Classics {
@@ -52,7 +60,8 @@ pub enum Status {
 pub struct ScenarioResult {
     pub scenario: &'static str,
     pub status: Status,
-    /// The anomaly, the step that has not come about, or why the scenario is left out.
+    /// The anomaly, the step that has not come about, why the scenario is left out, or the interruptions that
+    /// it has passed.
     pub reason: Option<String>,
     /// What its title suggests but a pass does not show, and why.
     #[serde(skip)]
@@ -171,7 +180,9 @@ impl Classics {
             match ended.verdict {
                 Some(Verdict::Valid) => {
                     let limit = classic.limit(&spec, &setup::system(&spec)?);
-                    return Ok(ScenarioResult { status: Status::Passed, reason: None, limit, ..result });
+                    let passed = ScenarioResult { status: Status::Passed, reason: None, limit, ..result };
+                    let Some(steps) = ended.signs.operation_steps else { return Ok(passed) };
+                    return self.interrupt(classic, &repeated, steps, passed, stop, listener);
                 }
                 Some(Verdict::Invalid) => {
                     return Ok(ScenarioResult {
@@ -187,6 +198,49 @@ impl Classics {
             }
         }
         Ok(result)
+    }
+
+    /// Runs a sample of the interruptions of an operation, whose test `base` has had so many steps. Returns
+    /// the first failure, or else `passed` with the size of the sample.
+    fn interrupt(
+        &self,
+        classic: &Classic,
+        base: &TestSpec,
+        steps: u32,
+        passed: ScenarioResult,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> Result<ScenarioResult, HarnessError> {
+        let system = setup::system(base)?;
+        let mut names = Vec::new();
+        for interruption in classic.interruptions_for(&self.spec, &system) {
+            names.extend((1..=steps).map(|step| interruptions::name(classic.name, step, interruption)));
+        }
+        Rng::new(self.seed).split(classic.name).shuffle(&mut names);
+        let sample =
+            if matches!(system, SystemSpec::Protocol(_)) { SAMPLE_OF_PROTOCOL } else { SAMPLE_OF_SERVER };
+
+        let mut shown = 0;
+        for name in names.iter().take(sample).take_while(|_| !stop.load(Ordering::Relaxed)) {
+            let repeated = TestSpec { scenario: interruptions::find(name), ..base.clone() };
+            let spec = TestSpec { store: self.directory.join(classic.name), ..repeated.clone() };
+            let line = sweep::classics::run(&command::words(&repeated), spec, stop, listener)?;
+            shown += usize::from(line.verdict == Conclusion::Valid);
+            if line.verdict == Conclusion::Invalid {
+                let reproduce = Some(passwords::hide(&command::words(&repeated)));
+                let reason = Some(format!("{name}: {}", line.what));
+                return Ok(ScenarioResult {
+                    status: Status::Failed,
+                    reason,
+                    run: line.run,
+                    reproduce,
+                    ..passed
+                });
+            }
+        }
+        let steps = runner::report::count::counted(steps, "step", "steps");
+        let reason = format!("also with {shown} of the {} interruptions at its {steps}", names.len());
+        Ok(ScenarioResult { reason: Some(reason), ..passed })
     }
 
     /// Writes the results for CI systems, and returns the path of the file.

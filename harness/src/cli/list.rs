@@ -66,7 +66,7 @@ fn rows(topic: Topic) -> Vec<Row> {
 }
 
 fn scenario(classic: &Classic) -> Row {
-    let family = format!("{:?}", classic.family).to_lowercase();
+    let family = classic.family.name();
     let title = Scenario::parse(classic.text).ok().and_then(|parsed| parsed.title).unwrap_or_default();
     Row::new(classic.name, format!("{family}: {title}"))
 }

@@ -6,6 +6,8 @@
 //! [`Cluster::next`]. Methods with a default body are optional features.
 
 use crate::{Abilities, Command, Ending, Execution, HarnessError, StartChange};
+use crate::{Manner, Numbers};
+use history::steps::{Counted, Counting};
 use history::{
     Call, Fault, Injection, InvariantViolation, MessageKind, NodeId, Outcome, ProcessId, Rng, ServiceTraffic,
     Time,
@@ -87,7 +89,7 @@ pub trait Cluster {
     /// [`Injection::Doubtful`].
     fn inject(&mut self, fault: Fault) -> Result<(), HarnessError>;
 
-    /// Begins a command of the user, and returns at once. [`ClusterEvent::CommandEnded`] follows its end.
+    /// Begins a command of the user, and returns at once. [`ClusterEvent::Progress`] follows its end.
     fn execute(&mut self, _command: Command) -> Execution {
         Execution::ended(Ending::Impossible(NEEDS_DEFINITION.to_owned()), String::new())
     }
@@ -108,8 +110,19 @@ pub trait Cluster {
         Err(NEEDS_DEFINITION.to_owned())
     }
 
-    /// Lets these nodes exit by themselves from now on. Such a node is then no member until it is started.
-    fn allow_exits(&mut self, _nodes: &[NodeId]) {}
+    /// Sets how a node enters or leaves the cluster from now on.
+    fn set_manner(&mut self, _node: NodeId, _manner: Manner) {}
+
+    /// Changes what is done with the steps of the nodes. When they stop at a step, [`Cluster::next`] returns,
+    /// and a fault that is injected at once comes before that step. Returns false if steps cannot be seen.
+    fn count_steps(&mut self, _counting: Counting) -> bool {
+        false
+    }
+
+    /// Returns what was counted since the last [`Cluster::count_steps`].
+    fn counted_steps(&self) -> Counted {
+        Counted::default()
+    }
 
     /// Lets time pass until an event arrives, and returns the event; `None` if `until` is reached first.
     /// Events that have already arrived are returned at once.
@@ -234,8 +247,8 @@ pub struct Records {
 /// What the nodes have last reported of themselves. A node that does not report a value is missing.
 #[derive(Debug, Default)]
 pub struct Readings {
-    /// The term, epoch or view of each running node.
-    pub terms: Vec<(NodeId, u64)>,
+    /// The numbers of each running node.
+    pub numbers: Vec<(NodeId, Numbers)>,
     /// The latest reading of each node's own clock.
     pub clocks: Vec<ClockReading>,
 }
@@ -313,9 +326,9 @@ pub enum ClusterEvent {
         /// Its exit status or signal, and the end of its log.
         how: String,
     },
-    /// A command of the user has ended. Its [`Execution`] has the answer.
-    CommandEnded,
-    /// The simulated protocol violated one of its own invariants, which proves a bug. Nothing more happens in
-    /// the cluster.
+    /// Something has happened for which a scenario may wait: a command has ended, or the nodes have stopped
+    /// at a step.
+    Progress,
+    /// The nodes violated one of their own invariants, which proves a bug. The run ends.
     Violated(InvariantViolation),
 }

@@ -23,6 +23,8 @@ pub enum Command {
     Request(NodeId, Request),
     /// Reads the members of the cluster. The output has their numbers, with spaces between them.
     ReadMembers,
+    /// Requests an operation of the life cycle from a node.
+    Administer(NodeId, crate::AdminRequest),
 }
 
 /// A request to a port of a node.

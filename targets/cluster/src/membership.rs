@@ -1,6 +1,7 @@
 //! Membership changes of simulated and real clusters: which nodes to start and stop, and which changes to
 //! request from the system.
 
+use crate::Manner;
 use history::{Fault, FaultKind, Injection, Membership, MembershipChange, NodeId, Time, fact};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -75,6 +76,8 @@ pub struct Roster {
     joins: BTreeMap<NodeId, u32>,
     /// The nodes that were started to join, and that the system has not reported as members since.
     joining: BTreeSet<NodeId>,
+    /// How nodes join and leave, where that is unusual.
+    pub manners: BTreeSet<(NodeId, Manner)>,
 }
 
 impl Roster {
@@ -226,7 +229,9 @@ impl MembershipController {
                 }
             } else if roster.has_member(node) {
                 roster.stop(node);
-                steps.push(MembershipStep::Stop(node));
+                if !roster.manners.remove(&(node, Manner::RunsOn)) {
+                    steps.push(MembershipStep::Stop(node));
+                }
             }
         }
         steps

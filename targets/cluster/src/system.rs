@@ -6,6 +6,7 @@
 //!
 //! In names such as [`OwnStep`], *own* refers to a custom fault, which the user has defined.
 
+use crate::{AdminRequest, Numbers, StatusRules};
 use crate::{Commands, MembershipInterface};
 use history::{
     Call, CallId, CallKind, Membership, MembershipChange, MessageKind, NodeId, Outcome, ProcessId,
@@ -150,6 +151,29 @@ pub trait System: Send + Sync {
         Box::pin(std::future::ready(Err(NO_MEMBERSHIP_CHANGES.to_owned())))
     }
 
+    /// Returns whether [`System::read_members`] has the learners too.
+    fn lists_learners(&self) -> bool {
+        false
+    }
+
+    /// Requests an operation of the life cycle from the node with this control address.
+    ///
+    /// # Errors
+    /// If the node does not accept the request: why. It may still take effect.
+    fn administer(&self, _: SocketAddr, request: AdminRequest) -> BoxFuture<Result<(), String>> {
+        Box::pin(std::future::ready(Err(format!("this system cannot {request}"))))
+    }
+
+    /// Returns the rules for the numbers of the nodes; `None` if they are not checked.
+    fn status_rules(&self) -> Option<StatusRules> {
+        None
+    }
+
+    /// Returns what finds the numbers of a node in a line of its log; `None` if they are in its status.
+    fn status_lines(&self) -> Option<StatusLines> {
+        None
+    }
+
     /// Returns what executes the commands of the user; `None` if the system has no definition.
     fn commands(&self) -> Option<&dyn Commands> {
         None
@@ -210,6 +234,9 @@ pub trait System: Send + Sync {
     /// the node does not respond.
     fn status(&self, address: SocketAddr) -> BoxFuture<Option<NodeStatus>>;
 }
+
+/// Returns the numbers in a line of a log, if it has some.
+pub type StatusLines = Box<dyn Fn(&str) -> Option<Result<Numbers, String>> + Send>;
 
 /// How a fault of the user restarts nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -358,14 +385,14 @@ pub struct NodeCommand {
 }
 
 /// The status that a node reports.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeStatus {
     /// Whether the node reports to be the leader.
     pub primary: bool,
     /// What the probe `leader` has got, if it has failed.
     pub refusal_to_lead: Option<String>,
-    /// The node's current term, epoch or view; 0 if the system has none or does not report it.
-    pub term: u64,
+    /// The node's term and its progress in the log, as far as it reports them.
+    pub numbers: Numbers,
     /// The readings of the node's own clocks; `None` if the node does not report them.
     pub clock: Option<ClockTimes>,
     /// The members of the cluster; `None` if they cannot change or the node does not report them.

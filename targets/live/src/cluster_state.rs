@@ -9,9 +9,10 @@ use crate::control::node_control::NodeControl;
 use crate::members::Members;
 use crate::message_logs;
 use crate::node::calm::Calm;
+use crate::node::status_watch::SharedRules;
 use crate::node::{Node, ProcessState};
 use crate::platform::{Hosts, Placement};
-use cluster::{AFTER_INIT, ClusterEvent, HarnessError, NodeConfig, System};
+use cluster::{AFTER_INIT, ClusterEvent, HarnessError, NodeConfig, Numbers, System};
 use history::{Call, CallId, MopResult, NodeId, Outcome, ProcessId, Reply, Rng};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
@@ -59,6 +60,8 @@ pub struct ClusterState {
     pub events: mpsc::Sender<ClusterEvent>,
     /// How long there was no fault, and no status has changed.
     pub calm: Calm,
+    /// The rules for the numbers of the nodes.
+    pub status_rules: SharedRules,
 }
 
 /// How much longer than one node a whole cluster may take to start and to elect a leader.
@@ -88,6 +91,7 @@ impl ClusterState {
         events: mpsc::Sender<ClusterEvent>,
     ) -> Result<ClusterState, HarnessError> {
         let control = Arc::clone(&hosts).node_control();
+        let status_rules = SharedRules::new(system.status_rules().into());
         let mut nodes = BTreeMap::new();
         for id in ids {
             let node_directory = directory.join("nodes").join(id.to_string());
@@ -114,6 +118,7 @@ impl ClusterState {
             let hosts = Arc::clone(&hosts);
             let log = node_directory.join(crate::node::LOG);
             let node = Node::new(config, log, system, hosts, Arc::clone(&control), events.clone());
+            node.watch_status(Arc::clone(&status_rules));
             nodes.insert(*id, Arc::new(node));
         }
 
@@ -128,6 +133,7 @@ impl ClusterState {
             members,
             events,
             calm: Calm::begin(),
+            status_rules,
         })
     }
 
@@ -170,6 +176,7 @@ impl ClusterState {
         }
 
         let deadline = deadline.max(Instant::now() + ELECTION_TIMEOUT);
+        self.await_numbers(deadline).await?;
         if self.system.has_leader() {
             tracing::debug!("waiting for the first leader");
         }
@@ -216,6 +223,21 @@ impl ClusterState {
             Some(read) => self.check_empty(&read).await,
             None => Ok(()),
         }
+    }
+
+    /// Waits until a node has reported its numbers, if they are to be checked.
+    async fn await_numbers(&self, deadline: Instant) -> Result<(), HarnessError> {
+        while self.status_rules.lock().is_some() && self.numbers().is_empty() {
+            if Instant::now() >= deadline {
+                let refusal = self.refusals_to_lead().into_iter().next();
+                let why = refusal
+                    .map_or("no node reports one".to_owned(), |(node, why)| format!("on {node}, {why}"));
+                return Err(HarnessError::new("read the status that [status] describes", why));
+            }
+            self.calm.end();
+            sleep(Duration::from_millis(10)).await;
+        }
+        Ok(())
     }
 
     /// Starts these nodes, and waits for each at most `limit` until it is ready. Returns the time at which
@@ -310,12 +332,13 @@ impl ClusterState {
         self.nodes.values().filter_map(|node| Some((node.id(), node.state(refusal)?))).collect()
     }
 
-    /// Returns the term, epoch or view that each running node reported last.
-    pub fn terms(&self) -> Vec<(NodeId, u64)> {
-        let term = |state: &ProcessState| {
-            Some(state.serving.as_ref()?.status.as_ref()?.term).filter(|term| *term > 0)
+    /// Returns the numbers that each running node reported last.
+    pub fn numbers(&self) -> Vec<(NodeId, Numbers)> {
+        let numbers = |state: &ProcessState| {
+            let numbers = &state.serving.as_ref()?.status.as_ref()?.numbers;
+            (*numbers != Numbers::default()).then(|| numbers.clone())
         };
-        self.nodes.values().filter_map(|node| Some((node.id(), node.state(term)?))).collect()
+        self.nodes.values().filter_map(|node| Some((node.id(), node.state(numbers)?))).collect()
     }
 
     /// Returns the running nodes that serve clients.

@@ -27,7 +27,7 @@ async fn complete(cluster: Arc<ClusterState>, command: Command, answer: SharedAn
     let ending = run(&cluster, command, answer.clone()).await.unwrap_or_else(Ending::Impossible);
     answer.lock().ending = Some(ending);
     // If the receiver is gone, the run is over.
-    let _over = cluster.events.send(ClusterEvent::CommandEnded);
+    let _over = cluster.events.send(ClusterEvent::Progress);
 }
 
 async fn run(cluster: &ClusterState, command: Command, answer: SharedAnswer) -> Result<Ending, String> {
@@ -38,6 +38,13 @@ async fn run(cluster: &ClusterState, command: Command, answer: SharedAnswer) -> 
             let ip = cluster.hosts.address_for_commands(node);
             of_system(cluster)?.send(&config(cluster, node)?, ip, request, answer).await
         }
+        Command::Administer(id, request) => match node(cluster, id)?.control_address() {
+            None => Ending::Unreachable("the node is not ready".to_owned()),
+            Some(control) => match cluster.system.administer(control, request).await {
+                Ok(()) => Ending::Success,
+                Err(why) => answer.append("", &why).map_or_else(|ending| ending, |()| Ending::Failure),
+            },
+        },
         Command::ReadMembers => match read_members(cluster).await {
             Ok(members) => {
                 answer.lock().output = joined(members.voters.iter().map(|node| node.0), " ");

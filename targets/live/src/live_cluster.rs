@@ -20,9 +20,10 @@ use crate::worker::{self, ClientOptions, Job};
 use crate::zones::Delays;
 use crate::{commands, earlier_runs, message_logs};
 use cluster::{
-    Abilities, Cluster, ClusterEvent, ClusterView, Command, Ending, Execution, Facts, HarnessError, Readings,
-    Records, ResourceUsage, Retry, SentMessage, StartChange, System, Zones,
+    Abilities, Cluster, ClusterEvent, ClusterView, Command, Ending, Execution, Facts, HarnessError, Manner,
+    Readings, Records, ResourceUsage, Retry, SentMessage, StartChange, System, Zones,
 };
+use history::steps::{Counted, Counting};
 use history::wording::joined;
 use history::{Call, End, Fault, FaultKind, Link, MessageKind, NodeId, ProcessId, Rng, Time};
 use linux::disk::DiskModel;
@@ -31,7 +32,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -118,6 +119,8 @@ struct Running {
     log_triggers: Vec<MessageKind>,
     /// How far the log of each node was searched for them.
     logs: BTreeMap<NodeId, LogLines>,
+    /// Starts the thread that waits until the nodes stop at a step.
+    step_reporter: Once,
 }
 
 impl<G: Platform + Default> LiveCluster<G> {
@@ -298,6 +301,7 @@ impl<G: Platform> LiveCluster<G> {
             thread_delays: None,
             log_triggers: Vec::new(),
             logs: BTreeMap::new(),
+            step_reporter: Once::new(),
         })
     }
 
@@ -522,7 +526,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
                 clocks.push(observation.to_clock_reading(node.id(), self.clock));
             }
         }
-        Readings { terms: cluster.terms(), clocks }
+        Readings { numbers: cluster.numbers(), clocks }
     }
 
     fn reseed(&mut self, rng: &Rng) {
@@ -613,14 +617,32 @@ impl<G: Platform> Cluster for LiveCluster<G> {
                 "Tribunal has not created this node, and cannot change its data or settings".to_owned()
             );
         }
+        if change.wipes
+            && let Some(rules) = &mut *cluster.status_rules.lock()
+        {
+            rules.forget();
+        }
         commands::of_system(cluster)?.change_start(node, change)
     }
 
-    fn allow_exits(&mut self, nodes: &[NodeId]) {
+    fn set_manner(&mut self, node: NodeId, manner: Manner) {
         let Some(Running { cluster, .. }) = &self.running else { return };
-        for node in nodes.iter().filter_map(|id| cluster.nodes.get(id)) {
-            node.allow_exits();
+        match (manner, cluster.nodes.get(&node)) {
+            (Manner::MayExit, Some(node)) => node.allow_exits(),
+            _ => drop(cluster.members.roster(|roster| roster.manners.insert((node, manner)))),
         }
+    }
+
+    fn count_steps(&mut self, counting: Counting) -> bool {
+        let Some(Running { cluster, step_reporter, .. }) = &self.running else { return false };
+        let Some(simulation) = cluster.hosts.simulation() else { return false };
+        step_reporter.call_once(|| faults::holds::report_steps(cluster));
+        simulation.count_steps(counting);
+        true
+    }
+
+    fn counted_steps(&self) -> Counted {
+        self.simulation().map(|simulation| simulation.counted_steps()).unwrap_or_default()
     }
 
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {

@@ -15,6 +15,7 @@ mod idle;
 pub(crate) mod log_lines;
 mod panics;
 mod process_state;
+pub(crate) mod status_watch;
 pub(crate) mod sync_count;
 pub(crate) mod wall_clock_offset;
 
@@ -83,6 +84,7 @@ pub struct Node {
     /// are changed.
     start_lock: tokio::sync::Mutex<()>,
     transition: Mutex<Transition>,
+    status_watch: Mutex<status_watch::StatusWatch>,
     syncs: Mutex<SyncCount>,
     /// Increases while logs of exited processes arrive from another machine.
     log_progress: AtomicU64,
@@ -147,6 +149,7 @@ impl Node {
             idle_threads: Mutex::default(),
             start_lock: tokio::sync::Mutex::default(),
             transition: Mutex::default(),
+            status_watch: Mutex::default(),
             syncs: Mutex::default(),
             log_progress: AtomicU64::new(0),
         }
@@ -344,6 +347,7 @@ impl Node {
             let is_as_requested =
                 ended.is_none_or(|end| was_killed(end) || state.terminated && exited_on_sigterm(end));
             let expected = lost.is_some() || process.is_replaced() || state.killed && is_as_requested;
+            self.end_status();
             let ProcessState { refuses_starts, killed, .. } = *state;
             *state = ProcessState { refuses_starts, killed, exit_status: ended, ..ProcessState::default() };
             self.hosts.set_peer_address(self.id(), None);
@@ -354,8 +358,9 @@ impl Node {
                 let mut transition = self.transition.lock();
                 // While the node joins or leaves, only a crash is reported at once. Other exits are
                 // remembered.
+                let has_crashed = ended.is_some_and(has_crashed) || panics::is_failed_assertion(&last_line);
                 match transition.kind {
-                    _ if transition.may_exit && !ended.is_some_and(has_crashed) => state.is_withheld = true,
+                    _ if transition.may_exit && !has_crashed => state.is_withheld = true,
                     None if self.hosts.restarts(self.id(), ended.is_none_or(|end| !end.success())) => {
                         tracing::warn!(
                             "{} has exited, and is started again as its restart policy says: {how}",
@@ -363,7 +368,7 @@ impl Node {
                         );
                     }
                     None => self.report_exit(how),
-                    Some(_) if ended.is_some_and(has_crashed) => self.report_exit(how),
+                    Some(_) if has_crashed => self.report_exit(how),
                     Some(_) => transition.exit = Some(how),
                 }
             }
@@ -693,11 +698,14 @@ impl Node {
                 self.state(|state| Some((state.process.as_ref()?.pid, state.serving.as_ref()?.control)));
             if let Some((pid, control)) = running {
                 let request = self.read_status(control, Duration::from_millis(150));
-                let (status, observation) = WallClockOffset::measure(request).await;
+                let (mut status, observation) = WallClockOffset::measure(request).await;
                 self.state.send_if_modified(|state| {
                     if state.is(pid)
                         && let Some(serving) = &mut state.serving
                     {
+                        if let Some(status) = &mut status {
+                            self.check_status(status);
+                        }
                         serving.status = status;
                         serving.wall_clock_offset = observation.or(serving.wall_clock_offset);
                     }

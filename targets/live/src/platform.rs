@@ -347,6 +347,12 @@ pub trait Simulation {
     /// earlier ones.
     fn await_calls(&self, points: Vec<CrashPoint>);
 
+    /// Changes what is done with the steps of the nodes.
+    fn count_steps(&self, counting: history::steps::Counting);
+
+    /// Returns what was counted since then.
+    fn counted_steps(&self) -> history::steps::Counted;
+
     /// Returns the calls at which nodes were stopped since this was last called.
     fn take_reached(&self) -> Vec<Reached>;
 }

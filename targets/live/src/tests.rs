@@ -72,7 +72,7 @@ impl System for Sleeper {
 
     fn status(&self, _: SocketAddr) -> BoxFuture<Option<NodeStatus>> {
         self.status_requests.fetch_add(1, Ordering::SeqCst);
-        let status = NodeStatus { primary: true, refusal_to_lead: None, term: 1, clock: None, members: None };
+        let status = NodeStatus { primary: true, ..NodeStatus::default() };
         Box::pin(std::future::ready(Some(status)))
     }
 }

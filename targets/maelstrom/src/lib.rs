@@ -5,6 +5,7 @@
 //! use. The same cluster runs them in virtual time, where a seed repeats a run exactly, or as ordinary
 //! processes.
 
+mod administration;
 mod calls;
 mod clients;
 mod disks;

@@ -196,6 +196,9 @@ impl Programs {
     pub(crate) fn enter(&mut self, node: NodeId, stage: Stage) {
         let limit = if matches!(stage, Stage::Preparing(_)) { SETUP_TIMEOUT } else { EXIT_TIMEOUT };
         let end = self.now() + limit;
+        if stage != Stage::Serving {
+            self.administration.end_process(node);
+        }
         let state = self.node(node);
         state.stage = stage;
         state.latest_timeout += 1;

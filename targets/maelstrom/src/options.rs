@@ -8,6 +8,9 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// The types of the optional requests that a node can take.
+const REQUESTS: [&str; 3] = ["status", "snapshot", "hand_over"];
+
 /// The network of a cluster, and the limits that it must keep.
 #[derive(Debug, Clone)]
 pub struct Options {
@@ -20,6 +23,8 @@ pub struct Options {
     pub arguments: Vec<String>,
     /// More environment variables for the program.
     pub(crate) environment: BTreeMap<String, String>,
+    /// Whether the nodes answer requests for their status.
+    pub(crate) has_status: bool,
     /// What makes a run invalid although its results are right.
     pub limits: Limits,
 }
@@ -83,7 +88,12 @@ impl Options {
     pub fn of(settings: &BTreeMap<String, Value>) -> Result<Options, String> {
         const HOUR_MS: f64 = 3_600_000.0;
         let settings = Settings(settings);
+        let requests: Vec<String> = settings.get("requests")?;
+        if let Some(unknown) = requests.iter().find(|request| !REQUESTS.contains(&request.as_str())) {
+            return Err(format!("`requests` has {unknown:?}, but can have only {}", REQUESTS.join(", ")));
+        }
         Ok(Options {
+            has_status: requests.iter().any(|request| request == "status"),
             latency: Duration::from_secs_f64(settings.number("latency", HOUR_MS)?.unwrap_or(0.0) / 1e3),
             distribution: settings.get("latency_dist")?,
             topology: settings.get("topology")?,

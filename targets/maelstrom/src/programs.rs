@@ -5,6 +5,7 @@
 //! scheduled event that is due, such as a delivery or a timeout. If none is due, the processes run until the
 //! next event, or until one of them writes or exits. The same loop serves real and virtual time.
 
+use crate::administration::{Administration, CLOSE_INTERVAL};
 use crate::clients::Clients;
 use crate::disks::{self, NodeDisks, Observation};
 use crate::faults::PendingStart;
@@ -16,6 +17,8 @@ use crate::routing::Routes;
 use crate::services::Services;
 use crate::{EPOCH_NS, Options, environment};
 use cluster::{Abilities, Cluster, ClusterEvent, ClusterView, Facts, HarnessError, Records, ResourceUsage};
+use cluster::{Command, Ending, Execution, Readings};
+use history::steps::{Counted, Counting, StepCounter};
 use history::{Call, CallKind, Fault, FaultKind, FileCorruption, MessageKind, NodeId, ProcessId, Rng, Time};
 use linux::disk::DiskModel;
 use sim::EventQueue;
@@ -59,6 +62,10 @@ pub struct Programs {
     pub(crate) events: EventQueue<Event>,
     pub(crate) routes: Routes,
     pub(crate) clients: Clients,
+    pub(crate) administration: Administration,
+    pub(crate) steps: StepCounter,
+    /// The messages that wait, because the nodes have stopped at a step.
+    pub(crate) unsent: Vec<Message>,
     pub(crate) services: Services,
     pub(crate) journal: Journal,
     /// The events that `next` has not returned yet.
@@ -77,6 +84,10 @@ pub struct Programs {
 pub(crate) enum Event {
     /// A message arrives.
     Deliver(Message),
+    /// The nodes go on after they have stopped at a step.
+    GoOn,
+    /// The status of the nodes may be due.
+    RequestStatus,
     /// The time limit of the call with this number ends.
     Timeout(ProcessId, u64),
     /// A timeout of a node expires. The number identifies the timeout; only the node's latest one counts.
@@ -100,6 +111,9 @@ impl Programs {
             events: EventQueue::default(),
             routes: Routes::new(config.names.len() as u16, &config.rng),
             clients: Clients::default(),
+            administration: Administration::default(),
+            steps: StepCounter::default(),
+            unsent: Vec::new(),
             services: Services::default(),
             journal: Journal::new(config.home.clone()),
             reported: VecDeque::new(),
@@ -138,6 +152,8 @@ impl Programs {
         if let Some((_, event)) = self.events.next(now) {
             match event {
                 Event::Deliver(message) => self.deliver(message),
+                Event::GoOn => self.send_unsent(),
+                Event::RequestStatus => self.request_status(),
                 Event::Timeout(process, call) => self.time_out(process, call),
                 Event::Release(node, start) => {
                     if self.node(node).starts == start {
@@ -193,7 +209,7 @@ fn cannot_simulate(why: String) -> HarnessError {
 
 impl Cluster for Programs {
     fn facts(&self) -> Facts {
-        Facts { log_epoch_ns: Some(EPOCH_NS), ..Facts::default() }
+        Facts { has_leader: self.config.options.has_status, log_epoch_ns: Some(EPOCH_NS), ..Facts::default() }
     }
 
     fn nodes(&self) -> Vec<NodeId> {
@@ -210,13 +226,42 @@ impl Cluster for Programs {
     }
 
     fn primaries(&self) -> Vec<NodeId> {
-        Vec::new()
+        let leaders = self.administration.numbers.iter().filter(|(_, numbers)| numbers.leader == Some(true));
+        leaders.map(|(node, _)| *node).filter(|node| !self.nodes[usize::from(node.0 - 1)].is_paused).collect()
+    }
+
+    fn readings(&self) -> Readings {
+        Readings { numbers: self.administration.numbers.clone().into_iter().collect(), clocks: Vec::new() }
+    }
+
+    fn watch_leaders(&self, closely: bool) -> Duration {
+        self.administration.is_watching.set(closely);
+        2 * CLOSE_INTERVAL
+    }
+
+    fn execute(&mut self, command: Command) -> Execution {
+        match command {
+            Command::Administer(node, request) => self.administer(node, request),
+            _ => Execution::ended(
+                Ending::Impossible("a Maelstrom node has no commands".to_owned()),
+                String::new(),
+            ),
+        }
+    }
+
+    fn count_steps(&mut self, counting: Counting) -> bool {
+        self.steps.begin(counting);
+        true
+    }
+
+    fn counted_steps(&self) -> Counted {
+        self.steps.counted()
     }
 
     fn view(&self) -> ClusterView {
         let serving = self.nodes.iter().zip(1..).filter(|(node, _)| node.stage == Stage::Serving);
         let serving = serving.map(|(_, id)| NodeId(id)).collect();
-        ClusterView { nodes: self.nodes(), serving, ..ClusterView::default() }
+        ClusterView { nodes: self.nodes(), primaries: self.primaries(), serving, ..ClusterView::default() }
     }
 
     fn now(&self) -> Time {
@@ -263,6 +308,9 @@ impl Cluster for Programs {
             let why = [vec![why], self.processes.differences()].concat().join("; ");
             return Err(HarnessError::new("start the nodes", why)
                 .advise("docs/reference/maelstrom.md describes the protocol."));
+        }
+        if self.config.options.has_status {
+            self.request_status();
         }
         Ok(())
     }

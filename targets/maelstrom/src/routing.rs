@@ -5,11 +5,12 @@
 //! between two different nodes pass the simulated network, which may also drop or duplicate them. In the
 //! tables of links, index 0 stands for all clients and services.
 
+use crate::administration::ADMINISTRATOR;
 use crate::journal::Record;
 use crate::message::{Address, Message};
 use crate::nodes::Stage;
 use crate::programs::{Event, Programs};
-use cluster::{Cluster, SentMessage};
+use cluster::{Cluster, ClusterEvent, SentMessage};
 use history::wording::joined;
 use history::{Link, MessageKind, NodeId, Rng, Time};
 use serde_json::Value;
@@ -21,6 +22,8 @@ use std::time::Duration;
 /// link, so the link keeps the order of its messages.
 const SHORTEST_HOP: Duration = Duration::from_micros(100);
 const LONGEST_HOP: Duration = Duration::from_micros(400);
+/// How long the messages of a node wait at a step, so that a fault can come first.
+const STOP_AT_STEP: Duration = Duration::from_millis(2);
 /// The largest number of messages that are recorded for the page.
 const MAX_RECORDED: usize = 1_000_000;
 
@@ -90,6 +93,19 @@ impl Programs {
     /// Sends a message. Only those between two nodes meet faults, and those of clients have no latency.
     pub(crate) fn send(&mut self, message: Message) {
         let mut now = self.now();
+        if let (Address::Node(from), Address::Node(to)) = (message.from, message.to)
+            && from != to
+            && self.steps.is_on()
+            && self.steps.send(from, to, message.body.len(), message.body.as_bytes())
+        {
+            self.events.schedule(now + STOP_AT_STEP, Event::GoOn);
+            self.reported.push_back(ClusterEvent::Progress);
+            return self.unsent.push(message);
+        }
+        if self.unsent.first().is_some_and(|first| first.from == message.from) {
+            return self.unsent.push(message);
+        }
+
         let routes = &mut self.routes;
         let ends = [message.from, message.to];
         let [from, to] = ends.map(|end| if let Address::Node(node) = end { node } else { NodeId(0) });
@@ -125,6 +141,15 @@ impl Programs {
         self.record(&message, arrives);
         for time in arrivals.into_iter().flatten() {
             self.events.schedule(time, Event::Deliver(message.clone()));
+        }
+    }
+
+    /// Sends what a node has written since it stopped at a step, unless it was killed there.
+    pub(crate) fn send_unsent(&mut self) {
+        for message in std::mem::take(&mut self.unsent) {
+            if matches!(message.from, Address::Node(node) if self.node(node).stage == Stage::Serving) {
+                self.send(message);
+            }
         }
     }
 
@@ -191,6 +216,9 @@ impl Programs {
                 if !matches!(user, Address::Service(_)) {
                     self.send(Message::new(message.to, user, &reply));
                 }
+            }
+            Address::Client(ADMINISTRATOR) if let Address::Node(node) = message.from => {
+                self.receive_as_administrator(node, &message);
             }
             Address::Client(client) => self.receive_reply(client, &message),
         }

@@ -135,6 +135,9 @@ bugs! {
         SnapshotForgetsMembers "snapshot-forgets-members"
             "a follower that installs a snapshot keeps its previous configuration instead of the snapshot's"
             "databendlabs/openraft #1808, async-raft #133; Raft, figure 13: load the snapshot's configuration",
+        HandOverNeverEnds "hand-over-never-ends"
+            "a leader that is deposed during a hand-over refuses all writes when it leads again (shows in the scenario hand-over)"
+            "Raft thesis 3.10: a transfer that does not complete must be aborted",
         RetryAppliedTwice "retry-applied-twice"
             "a call that the client retried after a timeout is applied twice (shows with --retry)"
             "Raft §8: if the leader crashes after committing and before responding, the client will retry; thesis 6.3",

@@ -74,6 +74,21 @@ pub trait Protocol: Sized + Send + 'static {
         None
     }
 
+    /// Takes a snapshot on request. Returns whether the protocol can do that.
+    fn snapshot(&mut self, _out: &mut Vec<Effect<Self::Message, Self::Record>>) -> bool {
+        false
+    }
+
+    /// Begins to hand its leadership over to another node. Returns whether it accepts that request.
+    fn hand_over(
+        &mut self,
+        _now: Time,
+        _to: NodeId,
+        _out: &mut Vec<Effect<Self::Message, Self::Record>>,
+    ) -> bool {
+        false
+    }
+
     /// Returns whether the node has lost its state in a restart and does not have it back yet; always false
     /// unless the protocol keeps its [`STATE_IN_MEMORY`](Protocol::STATE_IN_MEMORY).
     fn is_recovering(&self) -> bool {

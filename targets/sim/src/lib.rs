@@ -23,6 +23,7 @@ mod members;
 mod network;
 mod setup;
 mod simulation;
+mod steps;
 mod termination;
 mod throttle;
 mod trace;

@@ -68,6 +68,8 @@ pub enum Event<P: Protocol> {
     Timeout { call: u64 },
     /// The alarm of a node's protocol core may have expired, so the core's timeouts have to be checked.
     Wake { node: NodeId, incarnation: u32 },
+    /// A node that has stopped at a step performs the rest of its effects.
+    Perform { node: NodeId, incarnation: u32, effects: Vec<Effect<P::Message, P::Record>> },
     /// The disk of a node has completed a sync.
     Synced { node: NodeId, incarnation: u32 },
     /// The simulation checks whether the nodes that have received SIGTERM have finished their work.

@@ -21,7 +21,8 @@ use cluster::{
     Abilities, Cluster, ClusterEvent, ClusterView, Facts, HarnessError, MembershipController, Readings,
     Records, Redirect, ResourceUsage, Retry, Roster, Zone,
 };
-use cluster::{Command, Ending, Execution};
+use cluster::{AdminRequest, Command, Ending, Execution, Manner, Numbers};
+use history::steps::{Counted, Counting, StepCounter};
 use history::wording::joined;
 use history::{
     Call, CallId, DiskFault, FailReason, Fault, FaultKind, FileCorruption, InvariantViolation, Link,
@@ -73,6 +74,7 @@ pub struct Simulation<P: Protocol> {
     awaited_messages: Vec<MessageKind>,
     /// The awaited messages that have arrived, with their receivers.
     arrived_messages: Vec<(MessageKind, NodeId)>,
+    pub(crate) steps: StepCounter,
     /// The protocol's invariants, which are checked after every step of every node.
     invariants: P::Invariants,
     pub(crate) checks_invariants: bool,
@@ -143,6 +145,7 @@ impl<P: Protocol> Simulation<P> {
             cluster_events: VecDeque::new(),
             awaited_messages: Vec::new(),
             arrived_messages: Vec::new(),
+            steps: StepCounter::default(),
             invariants: P::Invariants::default(),
             checks_invariants: true,
             violated: false,
@@ -183,7 +186,9 @@ impl<P: Protocol> Simulation<P> {
     pub(crate) fn handle(&mut self, event: Event<P>) {
         let node = match &event {
             Event::Deliver { to, .. } | Event::Request { to, .. } => Some(*to),
-            Event::Synced { node, .. } | Event::Boot { node, .. } => Some(*node),
+            Event::Synced { node, .. } | Event::Boot { node, .. } | Event::Perform { node, .. } => {
+                Some(*node)
+            }
             _ => None,
         };
         if let Some(paused) = node.and_then(|node| self.machine(node).paused.as_mut()) {
@@ -210,6 +215,11 @@ impl<P: Protocol> Simulation<P> {
             Event::Response { id, outcome } => self.receive_response(id, outcome),
             Event::Timeout { call } => self.time_out(call),
             Event::Wake { node, incarnation } => self.wake(node, incarnation),
+            Event::Perform { node, incarnation, effects } => {
+                if self.machine(node).incarnation == incarnation {
+                    self.perform(node, effects);
+                }
+            }
             Event::Synced { node, incarnation } => self.synced(node, incarnation),
             Event::Boot { node, incarnation } => self.boot(node, incarnation),
             Event::Rollback { copies, fault } => self.roll_back(copies, *fault),
@@ -248,6 +258,23 @@ impl<P: Protocol> Simulation<P> {
         self.schedule_wake(node);
     }
 
+    /// Passes a request of an administrator to the core of a node.
+    fn administer(&mut self, node: NodeId, request: AdminRequest) -> Ending {
+        let now = self.now;
+        let machine = &mut self.machines[usize::from(node.0 - 1)];
+        let Some(core) = machine.core.as_mut().filter(|_| machine.paused.is_none()) else {
+            return Ending::Unreachable("the node does not run".to_owned());
+        };
+        let is_accepted = match request {
+            AdminRequest::Snapshot => core.snapshot(&mut self.effects),
+            AdminRequest::HandOver(to) => core.hand_over(machine.clock.read(now), to, &mut self.effects),
+            AdminRequest::AddLearner(_) | AdminRequest::Promote(_) => false,
+        };
+        self.check_invariants(node);
+        self.flush(node);
+        if is_accepted { Ending::Success } else { Ending::Failure }
+    }
+
     /// Writes the records that the core has requested, and performs the effects that need not wait for a
     /// sync. Starts a sync if there are new records and none is in progress.
     fn flush(&mut self, node: NodeId) {
@@ -284,6 +311,9 @@ impl<P: Protocol> Simulation<P> {
             }
         }
         self.perform(node, ready);
+        if starts_sync {
+            self.count_sync(node);
+        }
         if let Some(disk_fault) = disk_fault.filter(|disk_fault| disk_fault.fails_writing()) {
             self.exit_on_disk_fault(node, disk_fault);
         }
@@ -291,6 +321,9 @@ impl<P: Protocol> Simulation<P> {
 
     /// Sends the messages and replies in `ready`, and keeps the emptied buffer for reuse.
     fn perform(&mut self, node: NodeId, mut ready: Vec<Effect<P::Message, P::Record>>) {
+        if self.steps.is_on() {
+            self.stop_before_send(node, &mut ready);
+        }
         for effect in ready.drain(..) {
             match effect {
                 // A message to itself arrives at once, but after the current step.
@@ -582,6 +615,9 @@ impl<P: Protocol> Cluster for Simulation<P> {
                 let members = self.roster.reported_members().into_iter().map(|node| node.0);
                 Execution::ended(Ending::Success, joined(members, " "))
             }
+            Command::Administer(node, request) => {
+                Execution::ended(self.administer(node, request), String::new())
+            }
             _ => Execution::ended(
                 Ending::Impossible("a built-in protocol has no commands".to_owned()),
                 String::new(),
@@ -605,11 +641,24 @@ impl<P: Protocol> Cluster for Simulation<P> {
     }
 
     fn readings(&self) -> Readings {
-        let running = self
-            .machines
-            .iter()
-            .filter_map(|machine| Some((machine.id, machine.core.as_ref()?.status().term)));
-        Readings { terms: running.filter(|(_, term)| *term > 0).collect(), clocks: Vec::new() }
+        let running =
+            self.machines.iter().filter_map(|machine| Some((machine.id, machine.core.as_ref()?.status())));
+        let numbers =
+            running.map(|(node, status)| (node, Numbers::of_protocol(status.term, status.committed)));
+        Readings { numbers: numbers.collect(), clocks: Vec::new() }
+    }
+
+    fn set_manner(&mut self, node: NodeId, manner: Manner) {
+        self.roster.manners.insert((node, manner));
+    }
+
+    fn count_steps(&mut self, counting: Counting) -> bool {
+        self.steps.begin(counting);
+        true
+    }
+
+    fn counted_steps(&self) -> Counted {
+        self.steps.counted()
     }
 
     fn now(&self) -> Time {

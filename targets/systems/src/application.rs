@@ -223,7 +223,7 @@ impl Definition {
                 "`simulate_image` in [cluster] needs image = \"NAME\", and excludes `shared`".to_owned()
             );
         }
-        if self.client.balance == Balance::Leader && self.cluster.leader.is_none() {
+        if self.client.balance == Balance::Leader && !self.reports_leader() {
             return Err("balance = \"leader\" needs the probe `leader` in [cluster]".to_owned());
         }
         Ok(())

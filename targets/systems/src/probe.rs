@@ -124,20 +124,29 @@ impl Probe {
     /// If the check fails: the reason.
     pub fn check(&self, variables: &Variables) -> Result<(), String> {
         let expected = self.contains.as_ref().map(|text| variables.render(text)).transpose()?;
-        let answer = match (&self.tcp, &self.http, &self.command) {
-            (Some(port), None, None) => self.query_port(port, variables, expected.as_deref())?,
-            (None, Some(url), None) => fetch_page(&variables.render(url)?, &self.status)?,
-            (None, None, Some(command)) => {
-                run(&variables.render_all(command)?, &variables.home, COMMAND_TIMEOUT)?
-            }
-            _ => return Err(KINDS.to_owned()),
-        };
+        let answer = self.answer_with(variables, expected.as_deref())?;
         let Some(expected) = expected else { return Ok(()) };
         if answer.contains(&expected) {
             return Ok(());
         }
         let answer: String = answer.trim().chars().take(200).collect();
         Err(format!("the response does not contain {expected:?}: {answer:?}"))
+    }
+
+    /// Returns the response, or the output of the command.
+    pub(crate) fn answer(&self, variables: &Variables) -> Result<String, String> {
+        self.answer_with(variables, None)
+    }
+
+    fn answer_with(&self, variables: &Variables, expected: Option<&str>) -> Result<String, String> {
+        match (&self.tcp, &self.http, &self.command) {
+            (Some(port), None, None) => self.query_port(port, variables, expected),
+            (None, Some(url), None) => fetch_page(&variables.render(url)?, &self.status),
+            (None, None, Some(command)) => {
+                run(&variables.render_all(command)?, &variables.home, COMMAND_TIMEOUT)
+            }
+            _ => Err(KINDS.to_owned()),
+        }
     }
 
     /// Returns the command or the URL with the variables of a node, for an error; `None` for a TCP probe.

@@ -170,7 +170,7 @@ impl System for ReferenceSystem {
             Some(NodeStatus {
                 primary: report.leads,
                 refusal_to_lead: None,
-                term: report.term,
+                numbers: cluster::Numbers::of_protocol(report.term, report.committed),
                 clock,
                 members: report.members,
             })

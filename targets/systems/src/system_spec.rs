@@ -84,7 +84,7 @@ impl SystemSpec {
     /// Returns whether nodes can report which of them is the leader. A system with a definition needs the
     /// probe `[cluster] leader` for that.
     pub fn reports_leader(&self) -> bool {
-        !matches!(self, SystemSpec::Defined(definition) if definition.cluster.leader.is_none())
+        !matches!(self, SystemSpec::Defined(definition) if !definition.reports_leader())
     }
 
     /// Returns whether a call that a client sends twice is executed only once, as `--retry` requires.

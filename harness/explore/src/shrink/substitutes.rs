@@ -136,7 +136,7 @@ fn as_substitute(
         let kind = step.action.kind();
         DELAYS.contains(&kind) || signs.had(kind.name())
     });
-    if scenario.has_load || needed > nodes || !has_known_faults {
+    if scenario.has_load || classic.has_operation() || needed > nodes || !has_known_faults {
         return None;
     }
     Some(Scenario { nodes: Some(needed), ..scenario })

@@ -7,6 +7,7 @@
 //! Each classic scenario is a promise of the sweep, so it must come about with one of its seeds. A variation
 //! counts only if it fails.
 
+use super::interruptions::Interruptions;
 use super::plan::{Specs, SweepPlan};
 use super::results::TestLine;
 use super::{NumberedTest, one_test, result_line};
@@ -26,6 +27,10 @@ use std::time::Instant;
 /// run costs as much as its load, of which a scenario has hardly any.
 const RUNS_PER_SIMULATED_TEST: usize = 6;
 const RUNS_PER_REAL_TEST: usize = 1;
+/// The further runs with interruptions for each test of a seed.
+const INTERRUPTIONS_PER_TEST: usize = 12;
+/// The number of the first run with an interruption, which lies above those of all other runs.
+const FIRST_INTERRUPTION: usize = 1_000_000_000;
 /// The number of errors of the harness after which no further scenario runs.
 const MAX_ERRORS: usize = 3;
 
@@ -37,6 +42,9 @@ pub struct SystemScenarios {
     /// The names of the classic scenarios that apply.
     pub classics: Vec<String>,
     pub variations: Vec<String>,
+    /// The interruptions that apply to each of its operations.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub interruptions: BTreeMap<String, Vec<String>>,
 }
 
 /// A classic scenario of a sweep, and not one of its variations.
@@ -71,13 +79,21 @@ impl SweepPlan {
         }
         if !applying.is_empty() {
             let classics = applying.iter().map(|classic| classic.name.to_owned()).collect();
-            self.scenarios.push(SystemScenarios { test, classics, variations: variations::names(&applying) });
+            let mut interruptions = BTreeMap::new();
+            for classic in
+                applying.iter().filter(|classic| classic.has_operation() && spec.on.name() == "sim")
+            {
+                let names = classic.interruptions_for(spec, &system).into_iter().map(str::to_owned);
+                interruptions.insert(classic.name.to_owned(), names.collect());
+            }
+            let variations = variations::names(&applying);
+            self.scenarios.push(SystemScenarios { test, classics, variations, interruptions });
         }
     }
 }
 
 impl SystemScenarios {
-    fn combination(&self, scenario: &str) -> Vec<String> {
+    pub(super) fn combination(&self, scenario: &str) -> Vec<String> {
         [&self.test[..], &["--scenario".to_owned(), scenario.to_owned()]].concat()
     }
 }
@@ -149,6 +165,10 @@ pub struct Queue {
     /// The index before which runs are due.
     due: usize,
     runs_per_test: usize,
+    interruptions: Interruptions,
+    /// How many runs with interruptions were taken, and how many may be.
+    interrupted: usize,
+    due_interruptions: usize,
     /// The runs that have a verdict.
     done: BTreeSet<Vec<String>>,
     errors: usize,
@@ -165,6 +185,7 @@ impl Queue {
         specs: &Specs,
         first_number: usize,
         earlier: &[TestLine],
+        directory: &std::path::Path,
     ) -> Result<Queue, HarnessError> {
         let are_simulated = specs.values().flatten().all(|spec| spec.on.name() == "sim");
         let (of_scenarios, others): (Vec<_>, Vec<_>) =
@@ -178,8 +199,15 @@ impl Queue {
             due: plan.scenarios.iter().map(|system| system.classics.len()).sum(),
             runs_per_test: if are_simulated { RUNS_PER_SIMULATED_TEST } else { RUNS_PER_REAL_TEST },
             done: of_scenarios.iter().map(|line| line.test.clone()).collect(),
+            interruptions: Interruptions::new(&plan.scenarios, directory),
+            interrupted: 0,
+            due_interruptions: 0,
             errors: 0,
         };
+        for line in of_scenarios {
+            queue.interruptions.follow(line);
+            queue.interrupted += usize::from(line.classic.as_ref().is_some_and(|name| name.contains('@')));
+        }
         queue.allow_for(others.iter().filter(|line| line.is_of_seed()).count());
         Ok(queue)
     }
@@ -187,10 +215,20 @@ impl Queue {
     /// Makes the runs due that belong to this number of further tests of seeds.
     pub fn allow_for(&mut self, tests: usize) {
         self.due = self.due.saturating_add((tests * self.runs_per_test).saturating_mul(self.shards));
+        self.due_interruptions += tests * INTERRUPTIONS_PER_TEST;
     }
 
     /// Takes the next run that is due.
     pub(super) fn take(&mut self) -> Option<NumberedTest> {
+        while self.interrupted < self.due_interruptions
+            && self.errors < MAX_ERRORS
+            && let Some(words) = self.interruptions.take()
+        {
+            if !self.done.contains(&passwords::hide(&words)) {
+                self.interrupted += 1;
+                return Some(NumberedTest { number: FIRST_INTERRUPTION + self.interrupted, words });
+            }
+        }
         while self.next < self.due && self.errors < MAX_ERRORS && !self.combinations.is_empty() {
             let run = self.run_at(self.next);
             self.next = self.next.saturating_add(self.shards);
@@ -230,6 +268,7 @@ impl Queue {
             self.errors += 1;
         } else {
             self.done.insert(line.test.clone());
+            self.interruptions.follow(line);
         }
     }
 }
@@ -238,7 +277,7 @@ impl Queue {
 ///
 /// # Errors
 /// If no process can be started, or it refuses the options.
-pub(super) fn run(
+pub(crate) fn run(
     test: &[String],
     spec: TestSpec,
     stop: &AtomicBool,

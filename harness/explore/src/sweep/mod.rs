@@ -19,6 +19,7 @@ pub mod directory;
 pub mod findings;
 pub mod guarantees;
 mod guided;
+mod interruptions;
 pub mod kept_runs;
 pub mod kubernetes;
 pub mod merge;
@@ -241,8 +242,13 @@ impl Sweep {
 
         let earlier = results::read(&directory)?;
         let first_added = tests.len();
-        let scenarios =
-            classics::Queue::new(plan, &added_specs, first_added + plan.guarantees.len(), &earlier)?;
+        let scenarios = classics::Queue::new(
+            plan,
+            &added_specs,
+            first_added + plan.guarantees.len(),
+            &earlier,
+            &directory,
+        )?;
 
         let verdicts = earlier.into_iter().filter(|line| !line.is_error());
         let done: BTreeSet<Vec<String>> = verdicts.map(|line| line.test).collect();
@@ -502,8 +508,8 @@ impl Sweep {
 
     /// Returns whether the sweep has added a test to those of its seeds.
     fn is_added(&self, test: &[String]) -> bool {
-        let combination = results::combination(test);
-        self.added_specs.contains_key(combination) && !self.specs.contains_key(combination)
+        self.added_specs.contains_key(&interruptions::operation_test(test))
+            && !self.specs.contains_key(results::combination(test))
     }
 
     /// Returns the test with this number and these arguments, whose passwords may be hidden. It has a store
@@ -517,13 +523,19 @@ impl Sweep {
                 .find(|(words, _)| passwords::hide(words) == combination)
                 .map(|(_, spec)| spec)
         });
-        let Some(spec) = spec else {
+        let of_operation =
+            spec.is_none().then(|| self.added_specs.get(&interruptions::operation_test(test))).flatten();
+        let Some(spec) = spec.or(of_operation) else {
             return Err(HarnessError::new("run a test", "it is not in the plan of the sweep"));
         };
 
         let mut spec = spec.clone()?;
         spec.store = kept_runs::store_of(&self.directory, number);
         spec.seed = results::seed(test);
+        if of_operation.is_some() {
+            spec.scenario =
+                combination.last().and_then(|name| runner::spec::scenario::interruptions::find(name));
+        }
         // A known anomaly must not end a run before others show.
         if spec.fail_fast.is_none() && !self.known.0.is_empty() {
             spec.fail_fast = Some(false);
@@ -540,7 +552,7 @@ impl Sweep {
         listener: &dyn Listener,
     ) -> Result<TestLine, HarnessError> {
         let spec = self.spec(number, test)?;
-        if self.scenarios.contains(results::combination(test)) {
+        if self.scenarios.contains(&interruptions::operation_test(test)) {
             return classics::run(test, spec, stop, listener);
         }
         let begun = Instant::now();

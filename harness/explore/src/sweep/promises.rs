@@ -70,6 +70,7 @@ impl<'r> Evidence<'r> {
             promises.add(statement, Standing::NotTested(why.to_owned()));
         }
         self.add_scenarios(&mut promises);
+        super::interruptions::add_claims(&self.plan.scenarios, self.results, &mut promises);
         self.add_assertions(&mut promises);
 
         for LeftOut { what, why } in &self.plan.left_out {

@@ -73,6 +73,9 @@ pub struct Signs {
     /// The likely mistake of its scenario, if the run bears that out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub likely_mistake: Option<String>,
+    /// The number of steps of the operation of its scenario, if it has counted them to the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub operation_steps: Option<u32>,
     /// The name of the workload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub workload: Option<String>,
@@ -90,6 +93,7 @@ impl Signs {
         let mut signs = Signs {
             rules: reports.iter().map(|report| (report.checker.clone(), report.verdict)).collect(),
             tested: promises::fault_evidence(reports),
+            operation_steps: scenario::operation_steps(reports),
             ..Signs::default()
         };
         for report in reports.iter().filter(|report| report.verdict == Verdict::Invalid) {

@@ -32,6 +32,9 @@ pub struct Observations {
     /// Each change of the term, epoch or view that a node reported: its time, the node and the new value.
     #[serde(default)]
     pub terms: Vec<(Time, NodeId, u64)>,
+    /// The same for the applied index, or else the commit index, at most every 100 ms.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub indexes: Vec<(Time, NodeId, u64)>,
     /// Messages between nodes, in the order in which they were sent, as far as they were observed.
     pub messages: Vec<Message>,
     /// The size of the messages between nodes in the main phase, in bytes; `None` if it was not measured.
@@ -58,6 +61,8 @@ pub struct Observer {
     leaders: Vec<(Time, Vec<NodeId>)>,
     terms: Vec<(Time, NodeId, u64)>,
     last_terms: BTreeMap<NodeId, u64>,
+    indexes: Vec<(Time, NodeId, u64)>,
+    last_indexes: BTreeMap<NodeId, u64>,
     /// Whether the cluster runs in real time, not in simulated time.
     real: bool,
     epoch_ns: Option<i64>,
@@ -85,6 +90,8 @@ impl Observer {
             leaders: Vec::new(),
             terms: Vec::new(),
             last_terms: BTreeMap::new(),
+            indexes: Vec::new(),
+            last_indexes: BTreeMap::new(),
             real: false,
             epoch_ns: None,
             usage: Vec::new(),
@@ -113,12 +120,21 @@ impl Observer {
         }
         let Some(clocks) = &mut self.clocks else { return Ok(()) };
         let readings = cluster.readings();
-        for (node, term) in readings.terms {
-            if self.last_terms.insert(node, term) != Some(term) {
-                self.terms.push((now, node, term));
+        for (node, numbers) in &readings.numbers {
+            if let Some(term) = numbers.term
+                && self.last_terms.insert(*node, term) != Some(term)
+            {
+                self.terms.push((now, *node, term));
             }
         }
         if now >= self.clocks_read_at + CLOCK_INTERVAL {
+            for (node, numbers) in &readings.numbers {
+                if let Some(index) = numbers.progress()
+                    && self.last_indexes.insert(*node, index) != Some(index)
+                {
+                    self.indexes.push((now, *node, index));
+                }
+            }
             self.clocks_read_at = now;
             clocks.record(&readings.clocks)?;
             if let Some(sizes) = &mut self.log_sizes {
@@ -141,6 +157,7 @@ impl Observer {
             syncs: self.used_in_main_phase(|usage| usage.syncs),
             leaders: self.leaders,
             terms: self.terms,
+            indexes: self.indexes,
             messages,
         }
     }

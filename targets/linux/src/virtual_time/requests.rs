@@ -8,6 +8,7 @@ use super::place_data::{Ambush, PlaceHit};
 use crate::clock::{ClockChange, ClockShifts};
 use crate::disk::{DiskCounters, DiskFaults, DiskModel, PowerCut};
 use crate::net::FrameCounts;
+use history::steps::{Counted, Counting};
 use history::{Access, CrashPoint, LinkFault, ServiceTraffic};
 use requests::{Hit, Rule};
 use serde::{Deserialize, Serialize};
@@ -165,6 +166,12 @@ pub enum Request {
     AwaitPlaces(Vec<Ambush>),
     /// Waits until an ambush has hit: [`Answer::PlaceHits`].
     AwaitHits,
+    /// Changes what is done with the steps of the nodes.
+    CountSteps(Counting),
+    /// Returns what was counted: [`Answer::Steps`].
+    CountedSteps,
+    /// Waits until the nodes stop at a step.
+    AwaitStep,
     /// Delays threads of nodes often and for long during this time.
     DelayThreads(Duration),
     /// Pauses one of the next threads of a machine that make a system call.
@@ -223,6 +230,8 @@ pub enum Answer {
     Disk(DiskCounters),
     /// The calls at which nodes were stopped.
     Reached(Vec<Reached>),
+    /// The steps of the nodes.
+    Steps(Counted),
     /// The places at which faults strike.
     PlaceHits(Vec<PlaceHit>),
     /// The setup takes so long. The node must wait, and send its request again.

@@ -21,6 +21,16 @@ pub fn report(cluster: &ClusterState) {
     });
 }
 
+/// Starts a thread that wakes the harness whenever the nodes stop at a step. It ends with this process.
+pub fn report_steps(cluster: &ClusterState) {
+    let events = cluster.events.clone();
+    std::thread::spawn(move || {
+        while Request::AwaitStep.send().is_ok() {
+            drop(events.send(ClusterEvent::Progress));
+        }
+    });
+}
+
 /// Describes a hit. `ambush` is what has waited at the place: the length of the hold, and the text of its
 /// fault. With a length of 0, the whole machine stands still for a moment instead.
 fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> ClusterEvent {

@@ -12,7 +12,7 @@
 use super::{Injector, PendingResult, processes};
 use crate::cluster_state::ClusterState;
 use crate::node::{Node, TransitionKind};
-use cluster::{BoxFuture, MembershipController, MembershipInterface, MembershipStep};
+use cluster::{AdminRequest, BoxFuture, Manner, MembershipController, MembershipInterface, MembershipStep};
 use history::{Evidence, Fault, Injection, MembershipChange, NodeId, Time, fact};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -37,6 +37,13 @@ pub fn start_change(injector: &Arc<Injector>, fault: &Fault) -> PendingResult {
     Box::pin(async move {
         let _in_progress = injector.cluster.members.in_progress.lock().await;
         let interface = match injector.cluster.system.membership_interface() {
+            // A learner that is not listed would never be started.
+            Ok(MembershipInterface::Administration { .. })
+                if !injector.cluster.system.lists_learners()
+                    && !learners(&injector.cluster, &fault).is_empty() =>
+            {
+                MembershipInterface::Administration { adds_before_start: false }
+            }
             Ok(interface) => interface,
             Err(why) => return Injection::Skipped(why),
         };
@@ -58,6 +65,15 @@ pub fn start_change(injector: &Arc<Injector>, fault: &Fault) -> PendingResult {
         tokio::spawn(change.watch_remaining_nodes());
         result
     })
+}
+
+/// Returns the nodes that a fault lets join as learners.
+fn learners(cluster: &ClusterState, fault: &Fault) -> Vec<NodeId> {
+    let Fault::Members { join, .. } = fault else { return Vec::new() };
+    let is_learner = |node: &NodeId| {
+        cluster.members.roster(|roster| roster.manners.contains(&(*node, Manner::JoinsAsLearner)))
+    };
+    join.iter().copied().filter(is_learner).collect()
 }
 
 /// A membership change in progress.
@@ -90,10 +106,12 @@ impl ChangeInProgress {
             }
             if is_known {
                 self.restart_joining_nodes().await;
+                let learners = self.advance_learners().await;
                 for step in self.cluster.members.roster(|roster| self.controller.steps(roster)) {
                     match step {
                         MembershipStep::Start(node) => self.start(node).await,
                         MembershipStep::Stop(node) => self.stop(node).await,
+                        MembershipStep::Request(MembershipChange::Add(node)) if learners.contains(&node) => {}
                         MembershipStep::Request(change) => self.request_change(change).await,
                     }
                 }
@@ -246,6 +264,34 @@ impl ChangeInProgress {
                 }
             }
         }
+    }
+
+    /// Adds or promotes each node that joins as a learner, and returns these nodes. If the system does not
+    /// list its learners, it gets both requests, and refuses the one that is not due.
+    async fn advance_learners(&mut self) -> Vec<NodeId> {
+        // The reference node does both by itself.
+        let learners =
+            if self.reads_members() { learners(&self.cluster, self.controller.fault()) } else { Vec::new() };
+        for id in &learners {
+            let (is_added, is_started, votes) = self.cluster.members.roster(|roster| {
+                (
+                    roster.reported_members().contains(id),
+                    roster.has_member(*id),
+                    roster.is_reported_voter(*id),
+                )
+            });
+            let add = (!is_added).then_some(AdminRequest::AddLearner(*id));
+            let promote = (is_started && !votes).then_some(AdminRequest::Promote(*id));
+            for request in add.into_iter().chain(promote) {
+                for node in self.administrators() {
+                    let action = request.to_string();
+                    let asked =
+                        self.ask(node, &action, |control| self.cluster.system.administer(control, request));
+                    self.problem = asked.await.err().or(self.problem.take());
+                }
+            }
+        }
+        learners
     }
 
     async fn start(&mut self, id: NodeId) {

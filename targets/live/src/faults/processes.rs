@@ -152,7 +152,7 @@ async fn start_processes(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingR
                     injector.data_corruption.record_serving(node.id());
                     let node = node.id();
                     let pid = pid.as_raw();
-                    let term = status.term;
+                    let term = status.numbers.term.unwrap_or_default();
                     let is_other = injector.cluster.system.starts_other_programs();
                     let state =
                         if is_other { "is ready".to_owned() } else { format!("serves in term {term}") };

@@ -19,6 +19,12 @@ pub fn message(log: &str) -> Option<String> {
     before.find(|line| line.contains(" FATAL: ") || line.contains(" PANIC: ")).map(str::to_owned)
 }
 
+/// Returns whether the cause of an exit is a panic or a failed assertion, and no refusal to run.
+pub fn is_failed_assertion(cause: &str) -> bool {
+    let is_panic = ["panic: ", "panicked at ", "fatal error: "].iter().any(|start| cause.starts_with(start));
+    is_panic || cause.contains("AssertionError") || cause.contains("ssertion") && cause.contains("failed")
+}
+
 /// Returns whether `is_end` accepts one of the last two lines. The very last may be from a supervisor.
 fn ends_with(log: &str, is_end: fn(&str) -> bool) -> bool {
     log.lines().rev().take(2).any(is_end)

@@ -60,7 +60,7 @@ mod tests {
             let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
             let wall_ns = i64::try_from(wall.as_nanos()).unwrap() - 3_000_000_000;
             let clock = Some(ClockTimes { wall_ns, monotonic_ns: 0 });
-            Some(NodeStatus { primary: false, refusal_to_lead: None, term: 1, clock, members: None })
+            Some(NodeStatus { clock, ..NodeStatus::default() })
         };
         let (status, observation) = WallClockOffset::measure(answer).await;
         let reading = observation.unwrap().to_clock_reading(NodeId(2), began);

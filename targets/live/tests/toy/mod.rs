@@ -76,10 +76,8 @@ impl System for Toy {
             let leads = TcpStream::connect(address).await.ok()?.read_u8().await.ok()?;
             Some(NodeStatus {
                 primary: leads == 1,
-                refusal_to_lead: None,
-                term: 1,
-                clock: None,
-                members: None,
+                numbers: cluster::Numbers::of_protocol(1, 0),
+                ..NodeStatus::default()
             })
         })
     }

@@ -156,6 +156,7 @@ impl Raft {
     pub(super) fn step_down(&mut self, now: Time, out: &mut Output) {
         let role = std::mem::replace(&mut self.role, RoleState::Follower(None));
         let RoleState::Leader(mut leader) = role else { return };
+        self.end_hand_over();
         let outcome = if self.has(Bug::DeposedReportsFailure) {
             // Planted bug deposed-reports-failure: it reports that the writes had no effect.
             Outcome::Fail(FailReason::Other("the leader has changed".to_owned()))

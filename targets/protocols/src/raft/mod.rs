@@ -72,7 +72,8 @@
 //! ## Shutdown
 //!
 //! When its shutdown is requested, a leader finishes its requests, then requests that a follower with a
-//! complete log starts an election at once (thesis 3.10, `transfer.rs`). A deposed leader reports the result
+//! complete log starts an election at once (thesis 3.10, `transfer.rs`). An administrator can request the
+//! same, and name the follower. A deposed leader reports the result
 //! of unfinished writes as *unknown*, since the next leader may commit them; its unfinished reads fail, since
 //! they had no effect.
 //!
@@ -172,6 +173,8 @@ pub struct Raft {
     lease_granted: Time,
     /// When its shutdown was requested.
     stopping: Option<Time>,
+    /// The node to which it is handing its leadership over, and when it gives that up.
+    successor: Option<(NodeId, Time)>,
     /// Planted bug members-not-rolled-back: the configuration that was truncated from the log.
     truncated_members: Option<Members>,
     /// Planted bug ack-before-persist: records that are not written yet.
@@ -234,6 +237,7 @@ impl Protocol for Raft {
             deadline: now,
             lease_granted: now + options.timing.election,
             stopping: None,
+            successor: None,
             truncated_members: None,
             delayed_records: Vec::new(),
         };
@@ -254,6 +258,15 @@ impl Protocol for Raft {
             Input::Change(change) => self.change(now, change, out),
             Input::Stop => self.stop(now, out),
         }
+    }
+
+    fn snapshot(&mut self, out: &mut Output) -> bool {
+        self.compact_all(out);
+        true
+    }
+
+    fn hand_over(&mut self, now: Time, to: NodeId, out: &mut Output) -> bool {
+        self.begin_hand_over(now, to, out)
     }
 
     fn members(&self) -> Option<Membership> {
@@ -373,6 +386,9 @@ impl Raft {
         }
         let refusal = match &self.role {
             _ if self.stopping.is_some() => Some(FailReason::Stopping),
+            RoleState::Leader(_) if self.successor.is_some() && !call.is_read() => {
+                Some(FailReason::NotLeader { hint: None })
+            }
             RoleState::Leader(_) => None,
             RoleState::Follower(Some(following)) => {
                 Some(FailReason::NotLeader { hint: Some(following.leader) })

@@ -220,6 +220,7 @@ impl Raft {
             leader.round_starts.push_back((leader.reads.round, now));
         }
         self.replicate(out);
+        self.successor.take_if(|(_, deadline)| now >= *deadline);
         self.transfer_leadership(out);
         self.step_down_without_successor(now, out);
     }

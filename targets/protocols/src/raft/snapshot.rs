@@ -91,12 +91,21 @@ pub(super) struct SnapshotChunk {
 impl Raft {
     /// Whether a snapshot is due after this number of applied entries.
     pub(super) fn is_snapshot_due(&self, applied: u64) -> bool {
-        // With these bugs some records are never written, and a rewrite would write them.
-        let skips_records = matches!(
-            self.options.bug,
-            Some(Bug::LogNotPersisted | Bug::TermNotPersisted | Bug::VoteNotPersisted)
-        );
-        applied.is_multiple_of(self.options.compaction.every.max(1)) && !skips_records
+        applied.is_multiple_of(self.options.compaction.every.max(1)) && !self.skips_records()
+    }
+
+    /// With these bugs some records are never written, and a rewrite would write them.
+    fn skips_records(&self) -> bool {
+        matches!(self.options.bug, Some(Bug::LogNotPersisted | Bug::TermNotPersisted | Bug::VoteNotPersisted))
+    }
+
+    /// Replaces all applied entries by a snapshot, as an administrator has requested.
+    pub(super) fn compact_all(&mut self, out: &mut Output) {
+        if self.applied > self.log.base().index && !self.skips_records() {
+            let snapshot = self.take_snapshot(self.store.clone());
+            self.log.compact(self.applied);
+            self.keep_snapshot(snapshot, out);
+        }
     }
 
     /// Creates a snapshot of `store`, which includes all applied entries.

@@ -26,6 +26,8 @@ pub enum ControlRequest {
     ReadMembers,
     /// The response is a `Result<(), String>`.
     ChangeMembers(MembershipChange),
+    /// The response is a `Result<(), String>`.
+    Administer(cluster::AdminRequest),
     /// The responses are reports on the program.
     Run(Order),
 }

@@ -18,6 +18,7 @@ use crate::drivers::{ClientEndpoint, Driver, RunFacts};
 use crate::outside_files::Findings;
 use crate::own_faults::{FaultState, OwnFault};
 use crate::reference::read_ready_file;
+use crate::status::{Probes, Reading};
 use crate::supervisor::{ASSERTIONS_VARIABLE, MembersSpec, NodeSpec, Probe, RESTORES, SupervisorStatus};
 use crate::variables::Variables;
 use cluster::{
@@ -181,7 +182,7 @@ impl DefinedSystem {
 
         let application = &self.definition.application;
         let may_lead = node.as_ref().is_some_and(|variables| application.may_lead(NodeId(variables.node.id)));
-        let leader = if may_lead { self.definition.cluster.leader.clone() } else { None };
+        let leader = if may_lead { self.definition.probes() } else { Probes::default() };
         let ready = if is_service { None } else { Some(Probe::port(port)) };
         Box::pin(
             async move { spawn_blocking(move || probed_status(&*node?, ready, leader)).await.ok().flatten() },
@@ -215,19 +216,15 @@ impl DefinedSystem {
 }
 
 /// Runs the probes of a node that the user has started. Returns `None` if it is not ready.
-fn probed_status(node: &Variables, ready: Option<Probe>, leader: Option<Probe>) -> Option<NodeStatus> {
+fn probed_status(node: &Variables, ready: Option<Probe>, probes: Probes) -> Option<NodeStatus> {
     if let Some(ready) = ready {
         ready.check(node).ok()?;
     }
-    let probed = leader.map(|leader| leader.check(node));
-    let primary = probed == Some(Ok(()));
-    Some(NodeStatus {
-        primary,
-        refusal_to_lead: probed.and_then(Result::err),
-        term: 0,
-        clock: None,
-        members: None,
-    })
+    Some(node_status(probes.reader(node.clone())(), None))
+}
+
+fn node_status(Reading { leads, refusal, numbers }: Reading, clock: Option<ClockTimes>) -> NodeStatus {
+    NodeStatus { primary: leads, refusal_to_lead: refusal, numbers, clock, members: None }
 }
 
 /// Repeats the command `init` until it succeeds, for at most `limit`.
@@ -282,7 +279,7 @@ impl System for DefinedSystem {
     }
 
     fn node_command(&self, config: &NodeConfig) -> NodeCommand {
-        let Definition { cluster, client, members, .. } = &*self.definition;
+        let Definition { client, members, lifecycle, .. } = &*self.definition;
         let mut processes = self.definition.processes_of(config.node);
         if self.definition.application.has_assertions() {
             for process in &mut processes {
@@ -310,13 +307,16 @@ impl System for DefinedSystem {
         nodes.insert(config.node, started);
 
         let may_lead = self.definition.application.may_lead(config.node);
+        let is_administered = members.is_some() || lifecycle.actions().next().is_some();
         let spec = NodeSpec {
             variables,
             processes,
-            leader: if may_lead { cluster.leader.clone() } else { None },
-            members: members
-                .clone()
-                .map(|definition| MembersSpec { definition, nodes: self.definition.reachable_nodes(config) }),
+            probes: if may_lead { self.definition.probes() } else { Probes::default() },
+            members: is_administered.then(|| MembersSpec {
+                definition: members.clone().unwrap_or_default(),
+                life_cycle: lifecycle.clone(),
+                nodes: self.definition.reachable_nodes(config),
+            }),
             client_port: client.port.clone(),
             control_port: self.control_port(config),
             ready: config.ready.clone(),
@@ -407,7 +407,7 @@ impl System for DefinedSystem {
     }
 
     fn has_leader(&self) -> bool {
-        self.definition.cluster.leader.is_some()
+        self.definition.reports_leader()
     }
 
     fn uses_systemd(&self) -> bool {
@@ -439,6 +439,26 @@ impl System for DefinedSystem {
 
     fn request_change(&self, address: SocketAddr, change: MembershipChange) -> BoxFuture<Result<(), String>> {
         Box::pin(administer(address, ControlRequest::ChangeMembers(change)))
+    }
+
+    fn lists_learners(&self) -> bool {
+        self.definition.has_members_driver()
+    }
+
+    fn administer(
+        &self,
+        address: SocketAddr,
+        request: cluster::AdminRequest,
+    ) -> BoxFuture<Result<(), String>> {
+        Box::pin(administer(address, ControlRequest::Administer(request)))
+    }
+
+    fn status_rules(&self) -> Option<cluster::StatusRules> {
+        Some(cluster::StatusRules::except(self.definition.status.as_ref()?.except.clone()))
+    }
+
+    fn status_lines(&self) -> Option<cluster::StatusLines> {
+        self.definition.status.as_ref()?.lines()
     }
 
     fn read_members(&self, address: SocketAddr) -> BoxFuture<Result<Membership, String>> {
@@ -513,13 +533,12 @@ impl System for DefinedSystem {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await.ok()?;
             let line = BufReader::new(stream).lines().next_line().await.ok()??;
-            let SupervisorStatus { leader, refusal_to_lead, clocks, outside } =
-                serde_json::from_str(&line).ok()?;
+            let SupervisorStatus { reading, clocks, outside } = serde_json::from_str(&line).ok()?;
             if let Some(report) = outside {
                 findings.lock().add(report);
             }
             let clock = clocks.map(|(wall_ns, monotonic_ns)| ClockTimes { wall_ns, monotonic_ns });
-            Some(NodeStatus { primary: leader, refusal_to_lead, term: 0, clock, members: None })
+            Some(node_status(reading, clock))
         })
     }
 }

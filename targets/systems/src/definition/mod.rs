@@ -4,6 +4,7 @@
 //! A new key is a field of [`Definition`] or of one of its sections, and its check in `validate.rs`.
 
 mod conditions;
+pub mod life_cycle;
 mod node_program;
 mod parse;
 pub(crate) mod scenario;
@@ -15,8 +16,11 @@ mod validate;
 use crate::application::Application;
 use crate::own_faults::{OwnFault, Trigger};
 use crate::ranges::SettingRange;
+use crate::status::Probes;
 use crate::typed;
+use cluster::AdminRequest;
 use history::NodeId;
+use life_cycle::Action;
 use sections::{
     CheckSection, ClientDefinition, ClusterDefinition, Files, Guarantees, MembersDefinition, Process,
     WorkloadSection,
@@ -55,6 +59,11 @@ pub struct Definition {
     pub cluster: ClusterDefinition,
     /// How nodes join and leave the running cluster; `None` if the members are fixed.
     pub members: Option<MembersDefinition>,
+    /// The operations of its life cycle.
+    #[serde(default)]
+    pub lifecycle: life_cycle::LifeCycle,
+    /// How the numbers of a node are read; `None` if they are not.
+    pub status: Option<crate::status::StatusDefinition>,
     /// How clients communicate with the system.
     #[serde(default)]
     pub client: ClientDefinition,
@@ -137,6 +146,42 @@ impl Definition {
         self.cluster.shared.iter().map(|path| self.home.clone().unwrap_or_default().join(path)).collect()
     }
 
+    /// Returns whether the text has a section `[lifecycle]`.
+    pub fn has_life_cycle(&self) -> bool {
+        self.written.contains("lifecycle")
+    }
+
+    /// Returns whether its nodes tell which of them leads.
+    pub fn reports_leader(&self) -> bool {
+        self.cluster.leader.is_some()
+            || self.status.as_ref().is_some_and(|status| status.has_leader())
+            || self.takes_request("status")
+    }
+
+    /// Returns whether its nodes tell how far they are in the log.
+    pub fn reports_progress(&self) -> bool {
+        self.status.as_ref().is_some_and(|status| status.has_progress()) || self.takes_request("status")
+    }
+
+    /// Returns whether a node can be sent this request.
+    pub fn can_administer(&self, request: AdminRequest) -> bool {
+        match self.lifecycle.action(request) {
+            Some(action) => !matches!(action, Action::Writes { .. }),
+            None => {
+                self.takes_request(request.name()) || self.has_members_driver() && request.subject().is_some()
+            }
+        }
+    }
+
+    pub(crate) fn has_members_driver(&self) -> bool {
+        self.members.as_ref().is_some_and(|members| members.driver.is_some())
+    }
+
+    /// Returns the probes for the role and the numbers of the nodes that may lead.
+    pub(crate) fn probes(&self) -> Probes {
+        Probes { leader: self.cluster.leader.clone(), status: self.status.clone() }
+    }
+
     /// Returns the processes that a node runs.
     pub fn processes_of(&self, node: NodeId) -> Vec<Process> {
         let role = self.application.roles.of(node);
@@ -193,7 +238,11 @@ impl Definition {
     /// process counts as the command `sh` with the text of the script. Every text may contain variables.
     pub fn commands(&self) -> Vec<Vec<String>> {
         let probes = self.processes.iter().filter_map(|process| process.ready.as_ref());
-        let probes = probes.chain(&self.cluster.leader).filter_map(|probe| probe.command.clone());
+        let probes = probes.filter_map(|probe| probe.command.clone()).chain(self.probes().commands());
+        let of_life_cycle = self.lifecycle.actions().filter_map(|(_, action)| match action {
+            Action::Command(words) => Some(words.clone()),
+            _ => None,
+        });
         let of_processes = self.processes.iter().flat_map(|process| {
             let scripts = process.files.iter().filter(|(name, _)| name.ends_with(".sh"));
             let scripts = scripts.map(|(_, text)| vec!["sh".to_owned(), text.clone()]);
@@ -206,7 +255,11 @@ impl Definition {
         let of_user =
             of_checks.chain([&self.application.init]).chain(self.application.own.commands()).cloned();
 
-        let all = of_processes.chain(probes).chain(of_members).chain(self.client.command.clone());
+        let all = of_processes
+            .chain(probes)
+            .chain(of_members)
+            .chain(of_life_cycle)
+            .chain(self.client.command.clone());
         all.chain(of_user).filter(|command| !command.is_empty()).collect()
     }
 }

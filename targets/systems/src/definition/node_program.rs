@@ -26,6 +26,7 @@ max_latency = "none"
 max_median_latency = "none"
 max_messages_per_op = "none"
 names = []
+requests = []
 topology = "grid"
 "#;
 
@@ -71,6 +72,12 @@ impl Definition {
     /// Returns whether its process speaks Maelstrom's protocol on its standard streams.
     pub fn speaks_maelstrom(&self) -> bool {
         self.client.speaks_maelstrom()
+    }
+
+    /// Returns whether it is a Maelstrom node whose setting `requests` has this type of message.
+    pub(super) fn takes_request(&self, name: &str) -> bool {
+        let requests = self.settings.get("requests").and_then(Value::as_array);
+        self.speaks_maelstrom() && requests.is_some_and(|requests| requests.iter().any(|known| known == name))
     }
 
     /// Generates the definition for a program; `None` if the file is not a program.

@@ -74,6 +74,16 @@ impl Definition {
         Ok(())
     }
 
+    fn check_status(&self, variables: &crate::variables::Variables) -> Result<(), String> {
+        match &self.status {
+            Some(status) if status.has_leader() && self.cluster.leader.is_some() => {
+                Err("has the field `leader`, so remove the probe `leader` from [cluster]".to_owned())
+            }
+            Some(status) => status.check(variables),
+            None => Ok(()),
+        }
+    }
+
     /// Renders all templates with the values of an imaginary cluster, so that a misspelt variable is found
     /// before anything is started.
     fn check_texts(&self) -> Result<(), String> {
@@ -93,6 +103,12 @@ impl Definition {
                 && let Some(leader) = &self.cluster.leader
             {
                 leader.validate(&variables).map_err(|why| format!("[cluster] leader: {why}"))?;
+            }
+
+            if application.may_lead(node) {
+                self.check_status(&variables).map_err(|why| format!("[status] {why}"))?;
+                let has_members = self.members.is_some();
+                self.lifecycle.check(has_members, &variables).map_err(|why| format!("[lifecycle] {why}"))?;
             }
 
             if let Some(members) = &self.members {

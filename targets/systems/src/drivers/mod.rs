@@ -9,7 +9,7 @@ mod budget;
 pub(crate) mod etcd;
 mod generated;
 mod http;
-mod http_connection;
+pub(crate) mod http_connection;
 mod http_framing;
 mod limited_stream;
 #[cfg(test)]

@@ -139,6 +139,9 @@ impl Services {
             (ControlRequest::ChangeMembers(change), Some(members)) => {
                 serde_json::to_string(&members.within_limit(members.change(change)).await)
             }
+            (ControlRequest::Administer(request), Some(members)) => {
+                serde_json::to_string(&members.administer(request).await)
+            }
             (_, None) => return Ok(()),
         };
         stream.write_all((response? + "\n").as_bytes()).await

@@ -1,9 +1,9 @@
-//! Probes whether the node is the leader.
+//! Probes whether the node is the leader, and what its numbers are.
 //!
 //! The probe runs in a background thread, either at a fixed interval or on demand. On demand, a status
 //! request starts a probe and waits briefly for it. If the probe takes longer, the previous result is used.
 
-use crate::probe::Probe;
+use crate::status::{Probes, Reading};
 use crate::variables::Variables;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const RESULT_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The latest result of the probe, which runs in its own thread: a node that hangs must still have a status.
 pub struct Leadership {
-    result: Arc<Mutex<Result<(), String>>>,
+    result: Arc<Mutex<Reading>>,
     /// Starts a probe, unless one is running. The thread drops the received sender when the probe has ended.
     demand: Option<SyncSender<Sender<()>>>,
     /// When the last probe on demand was started.
@@ -30,13 +30,15 @@ pub struct Leadership {
 
 impl Leadership {
     /// Probes once now, and then at every `interval`. Without an interval, later probes run on demand.
-    pub fn watch(probe: Probe, variables: Variables, interval: Option<Duration>) -> Leadership {
-        let result_lifetime = if probe.command.is_some() { COMMAND_RESULT_LIFETIME } else { RESULT_LIFETIME };
-        let result = Arc::new(Mutex::new(Err(String::new())));
+    pub fn watch(probes: Probes, variables: Variables, interval: Option<Duration>) -> Leadership {
+        let result_lifetime =
+            if probes.commands().is_empty() { RESULT_LIFETIME } else { COMMAND_RESULT_LIFETIME };
+        let result = Arc::new(Mutex::default());
         let (demand, demands) = mpsc::sync_channel(0);
         let latest = Arc::clone(&result);
+        let read = probes.reader(variables);
         let check = move || {
-            let checked = probe.check(&variables);
+            let checked = read();
             *latest.lock() = checked;
         };
         check();
@@ -56,8 +58,8 @@ impl Leadership {
         Leadership { result, demand, demanded: Instant::now(), result_lifetime }
     }
 
-    /// Returns the result of the probe, which succeeds if the node leads.
-    pub fn result(&mut self) -> Result<(), String> {
+    /// Returns the result of the probes.
+    pub fn result(&mut self) -> Reading {
         if let Some(demand) = &self.demand
             && self.demanded.elapsed() >= self.result_lifetime
         {

@@ -1,11 +1,15 @@
-//! Reads and changes the members of the cluster for the harness: by commands of the definition, or by the
-//! system's membership API. This code runs in the node's supervisor, because the commands are installed where
+//! Reads and changes the members of the cluster, and requests the operations of its life cycle: by commands
+//! of the definition, or by the system's API. This code runs in the node's supervisor, because the commands are installed where
 //! the node runs.
 
+use crate::definition::life_cycle::{Action, LifeCycle, method_and_path};
 use crate::definition::sections::{MembersDefinition, MembersDriver};
 use crate::drivers::etcd::members::MembersConnection;
+use crate::drivers::http_connection::{HttpConnection, Request};
 use crate::variables::{NodeVariables, Variables};
 use crate::{command, probe};
+use cluster::AdminRequest;
+use history::wording::shortened;
 use history::{Membership, MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -22,6 +26,8 @@ const DRIVER_TIMEOUT: Duration = Duration::from_millis(1500);
 pub struct MembersSpec {
     /// The commands, or the interface of the system.
     pub definition: MembersDefinition,
+    /// The other operations.
+    pub life_cycle: LifeCycle,
     /// All nodes, including those that are not members.
     pub nodes: Vec<NodeVariables>,
 }
@@ -49,7 +55,7 @@ impl Administrator {
     }
 
     pub async fn read(&self) -> Result<Membership, String> {
-        let MembersSpec { definition, nodes } = &self.spec;
+        let MembersSpec { definition, nodes, .. } = &self.spec;
         let mut members = Membership::default();
         match &definition.driver {
             Some(MembersDriver::Etcd) => {
@@ -80,12 +86,11 @@ impl Administrator {
 
     pub async fn change(&self, change: MembershipChange) -> Result<(), String> {
         let (MembershipChange::Add(node) | MembershipChange::Remove(node)) = change;
-        let subject = self.spec.nodes.iter().find(|known| known.id == node.0);
-        let subject = subject.ok_or_else(|| format!("there is no node {node}"))?;
+        let subject = self.node(node)?;
         let MembersDefinition { driver, add, remove, .. } = &self.spec.definition;
         match (driver, change) {
             (Some(MembersDriver::Etcd), MembershipChange::Add(_)) => {
-                MembersConnection::open(self.clients).await?.add(&self.peer_url(subject)?).await
+                MembersConnection::open(self.clients).await?.add(&self.peer_url(subject)?, false).await
             }
             (Some(MembersDriver::Etcd), MembershipChange::Remove(_)) => {
                 MembersConnection::open(self.clients).await?.remove(&self.peer_url(subject)?).await
@@ -95,6 +100,56 @@ impl Administrator {
             (None, MembershipChange::Add(_)) => self.run(add, Some(subject)).await.map(drop),
             (None, MembershipChange::Remove(_)) => self.run(remove, Some(subject)).await.map(drop),
         }
+    }
+
+    /// Requests an operation from this node.
+    pub async fn administer(&self, request: AdminRequest) -> Result<(), String> {
+        let subject = request.subject().map(|node| self.node(node)).transpose()?;
+        match (self.spec.life_cycle.action(request), self.spec.definition.driver, subject) {
+            (Some(Action::Command(words)), ..) => self.run(words, subject).await.map(drop),
+            (Some(Action::Request { http, body, port }), ..) => {
+                let sent = timeout(COMMAND_TIMEOUT, self.send([http, body], port.as_deref(), subject)).await;
+                sent.unwrap_or_else(|_| Err(format!("no response within {COMMAND_TIMEOUT:?}")))
+            }
+            (None, Some(MembersDriver::Etcd), Some(subject)) => {
+                let url = self.peer_url(subject)?;
+                self.within_limit(async {
+                    MembersConnection::open(self.clients).await?.administer(request, &url).await
+                })
+                .await
+            }
+            _ => Err(format!("[lifecycle] has no command `{}`", request.name())),
+        }
+    }
+
+    /// Sends an HTTP request with this first line and body, which concerns the node `subject`.
+    async fn send(
+        &self,
+        texts: [&str; 2],
+        port: Option<&str>,
+        subject: Option<&NodeVariables>,
+    ) -> Result<(), String> {
+        let [line, body] = texts.map(|text| self.variables.render_for(text, subject));
+        let (line, body) = (line?, body?);
+        let (method, path) = method_and_path(&line)?;
+        let mut headers = http::HeaderMap::new();
+        if body.starts_with(['{', '[']) {
+            headers.insert(http::header::CONTENT_TYPE, http::HeaderValue::from_static("application/json"));
+        }
+        let request = Request { method, path: path.to_owned(), headers, body: body.into() };
+
+        let address = port.and_then(|port| self.variables.address(port)).unwrap_or(self.clients);
+        let response = async { HttpConnection::open(address).await?.send(request).await };
+        let response = response.await.map_err(|error| format!("{line}: {error}"))?;
+        if (200..300).contains(&response.status) {
+            return Ok(());
+        }
+        Err(format!("{line} has the status {}: {}", response.status, shortened(response.text.trim(), 200)))
+    }
+
+    fn node(&self, node: NodeId) -> Result<&NodeVariables, String> {
+        let found = self.spec.nodes.iter().find(|known| known.id == node.0);
+        found.ok_or_else(|| format!("there is no node {node}"))
     }
 
     fn peer_url(&self, node: &NodeVariables) -> Result<String, String> {
@@ -146,8 +201,11 @@ mod tests {
 
     fn administrator(commands: &str) -> Administrator {
         let variables = Variables { home: "/".into(), ..Variables::of_first(vec![node(1)]) };
-        let spec =
-            MembersSpec { definition: toml::from_str(commands).unwrap(), nodes: vec![node(1), node(4)] };
+        let spec = MembersSpec {
+            definition: toml::from_str(commands).unwrap(),
+            life_cycle: LifeCycle::default(),
+            nodes: vec![node(1), node(4)],
+        };
         Administrator { spec, variables, clients: "127.0.0.1:1".parse().unwrap() }
     }
 

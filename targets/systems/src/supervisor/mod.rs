@@ -25,6 +25,7 @@ pub use unit::{UnitArgs, run as run_unit};
 
 use crate::commands::remote::Key;
 use crate::definition::sections::Process;
+use crate::status::{Probes, Reading};
 use crate::variables::Variables;
 use crate::{command, outside_files};
 use control::{ControlPort, Jobs};
@@ -88,9 +89,9 @@ pub struct NodeSpec {
     pub variables: Variables,
     /// The processes, in the order in which they are started.
     pub processes: Vec<Process>,
-    /// The check that succeeds while the node is the leader; `None` if the system has no such check.
-    pub leader: Option<Probe>,
-    /// How to read and change the members of the cluster; `None` if they are fixed.
+    /// The probes for its role and its numbers.
+    pub probes: Probes,
+    /// How to administer the cluster; `None` if it has fixed members and no operations.
     pub members: Option<MembersSpec>,
     /// The name of the port at which the node serves clients: one of those that its processes have.
     pub client_port: String,
@@ -108,10 +109,8 @@ pub struct NodeSpec {
 /// port.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SupervisorStatus {
-    /// Whether the node is the leader.
-    pub leader: bool,
-    /// What the probe `leader` has got, if it has failed.
-    pub refusal_to_lead: Option<String>,
+    /// What its probes have got.
+    pub reading: Reading,
     /// What the clocks of the node's processes show: the time since 1970 and the monotonic time, in
     /// nanoseconds. `None` if the clocks were changed, and no process has read them since.
     pub clocks: Option<(i64, i64)>,
@@ -641,20 +640,19 @@ impl NodeSpec {
 
         // In the simulator, regular probes would be most of the node's work.
         let interval = if is_inside() { None } else { Some(PROBE_INTERVAL) };
-        let mut leadership =
-            self.leader.clone().map(|probe| Leadership::watch(probe, self.variables.clone(), interval));
+        let probes = Some(self.probes.clone()).filter(|probes| !probes.is_empty());
+        let mut leadership = probes.map(|probes| Leadership::watch(probes, self.variables.clone(), interval));
         let outside = if is_inside() {
             None
         } else {
             Some(outside_files::watch(&self.variables, &self.processes, started.elapsed()))
         };
         let status = Box::new(move || {
-            let probed = leadership.as_mut().map(Leadership::result);
-            let leader = probed == Some(Ok(()));
+            let reading = leadership.as_mut().map(Leadership::result).unwrap_or_default();
             let times = clocks.iter_mut().find_map(ClockObserver::times);
             let clocks = times.map(|times| (times.wall_ns, times.monotonic_ns));
             let outside = outside.as_ref().map(|report| report.lock().clone());
-            SupervisorStatus { leader, refusal_to_lead: probed.and_then(Result::err), clocks, outside }
+            SupervisorStatus { reading, clocks, outside }
         });
         port.set_ready(status, administrator);
 

@@ -29,6 +29,8 @@ pub const FILE: &str = "scenario.json";
 pub const NOT_TESTED: &str = "not tested";
 /// What precedes the likely mistake in the summary of the report.
 const BEFORE_MISTAKE: &str = "; likely mistake: ";
+/// What precedes the number of the steps of an operation there.
+const BEFORE_STEPS: &str = "; the operation had ";
 /// The names of the reports that count operations.
 const COVERAGE: &str = "coverage";
 const OPERATIONS: &str = "operations";
@@ -75,6 +77,9 @@ pub struct Course {
     /// The nodes that each name stood for at the end.
     pub names: BTreeMap<String, String>,
     pub failover_ms: Option<u64>,
+    /// The number of steps of its operation, if it has waited for the end of one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operation_steps: Option<u32>,
     pub has_load: bool,
     pub likely_mistake: Option<String>,
     /// The isolation level that the system documents for transactions on registers, if there is one.
@@ -221,6 +226,9 @@ fn report(course: &Course, has_anomaly: bool, history: &History) -> Report {
     if !names.is_empty() {
         summary.push_str(&format!(" ({})", names.join(", ")));
     }
+    if let Some(steps) = course.operation_steps {
+        summary += &format!("{BEFORE_STEPS}{steps} sends, syncs and renames");
+    }
     if let Some(first) = course.violated.first() {
         summary = format!("line {} is violated; {summary}", first.line);
     }
@@ -254,6 +262,12 @@ fn report(course: &Course, has_anomaly: bool, history: &History) -> Report {
 /// reports. Returns `None` if the report names no such mistake.
 pub fn split_likely_mistake(report: &Report) -> Option<(&str, &str)> {
     if report.checker == NAME { report.summary.split_once(BEFORE_MISTAKE) } else { None }
+}
+
+/// Returns the number of steps of the operation of a run, if it has counted them to its end.
+pub fn operation_steps(reports: &[Report]) -> Option<u32> {
+    let (_, rest) = reports.iter().find(|report| report.checker == NAME)?.summary.split_once(BEFORE_STEPS)?;
+    rest.split(' ').next()?.parse().ok()
 }
 
 /// Returns the likely mistake that a run has borne out.

@@ -272,7 +272,7 @@ impl Engine<'_> {
             }
             ClusterEvent::Exited { node, how } => self.handle_exit(node, how),
             // It only ends the wait, so that the scenario goes on.
-            ClusterEvent::CommandEnded => Ok(()),
+            ClusterEvent::Progress => Ok(()),
             ClusterEvent::Violated(violation) => {
                 self.state.is_violated = true;
                 self.record(Event::Violated(Box::new(violation)))

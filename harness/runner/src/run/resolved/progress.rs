@@ -108,7 +108,7 @@ impl Resolved {
             Step::Call { expectation: Some(expectation), .. } => {
                 expectation.expected != Expected::Ok || expectation.is_negated
             }
-            Step::Command { .. } => true,
+            Step::Command { command, .. } => command.operation(None).is_none(),
             _ => false,
         })
     }

@@ -28,6 +28,9 @@ impl Resolved {
         let ProtocolSettings { timing, variant, conditions } = ProtocolSettings::of(spec, &self.system)?;
 
         let thread_delays = if spec.delay_threads { Some(spec.time_limit) } else { None };
+        // The syncs and renames among the steps of an operation are calls on these disks.
+        let has_steps_on_files = spec.on.properties().has_crash_points
+            && self.scenario.as_ref().is_some_and(|it| it.counts_steps());
         let suite_service = self.checks.iter().find_map(|check| check.in_service.clone());
 
         Ok(Request {
@@ -48,7 +51,7 @@ impl Resolved {
             conditions,
             steady: spec.operations.is_some(),
             rng: Rng::new(self.seed).split("cluster"),
-            lossy_disks: self.requested.get_lossy_disks(spec),
+            lossy_disks: self.requested.get_lossy_disks(spec) || has_steps_on_files,
             disk_model: spec.disk_model,
             first_start: spec.first_start.unwrap_or_default(),
             clock_faults: self.requested.may_change_clocks(spec),

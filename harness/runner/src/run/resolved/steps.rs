@@ -151,7 +151,8 @@ impl Size {
             && !scenario.has_load
         {
             // Each client stays with one node, and any node may get all calls.
-            let needed = scenario.open_calls().saturating_mul(nodes.into());
+            let joining = if scenario.changes_members() { 2 } else { 0 };
+            let needed = scenario.open_calls().saturating_mul(u32::from(nodes) + joining);
             clients = clients.max(needed.min(MAX_SCENARIO_CLIENTS));
         }
         setup::check_retry(spec, system)?;

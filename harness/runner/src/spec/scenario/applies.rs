@@ -4,7 +4,7 @@
 use super::classics::{Classic, Family};
 use super::faults::{fault_step, with_nodes_and_times};
 use super::fit::has_guarantee;
-use super::{ALL, Nodes, Pick, Scenario, Source, Step, variations};
+use super::{ALL, Nodes, Pick, Scenario, Source, Step, StepWait, Wait, interruptions, variations};
 use crate::spec::environment::nodes_in_place_of;
 use crate::spec::faults::{has_elected_leaders, number_of_nodes, promise, registry};
 use crate::spec::{TestSpec, preset, setup};
@@ -19,8 +19,12 @@ const FEWEST_NODES: u16 = 3;
 
 /// Faults that only delay, each with a kind that delays the same things for longer. A system that tolerates
 /// that kind tolerates the delay too.
-const DELAYS: [(&str, FaultKind); 2] =
-    [("packets:delay=", FaultKind::Partition), ("disk:slow=", FaultKind::Pause)];
+const DELAYS: [(&str, FaultKind); 3] = [
+    ("packets:delay=", FaultKind::Partition),
+    ("disk:slow=", FaultKind::Pause),
+    // A long partition ends connections too.
+    ("connection:reset", FaultKind::Partition),
+];
 
 /// How a power cut and its repair begin in a classic scenario, and the kill that can take their place.
 const KILLS: [(&str, &str); 3] =
@@ -31,13 +35,25 @@ const KILLS: [(&str, &str); 3] =
 const RESTARTS_BEHIND_PARTITION: [&str; 2] = ["figure-8", "leader-loses-power"];
 
 impl Source {
-    /// Returns a classic scenario or a variation with kills in place of its power cuts, if the system
-    /// promises to survive only those. Returns any other scenario unchanged.
+    /// Returns a classic scenario or a variation as it suits the system. It has kills in place of its power
+    /// cuts if the system promises to survive only those. Returns any other scenario unchanged.
     #[must_use]
     pub fn fitted_to(self, spec: &TestSpec, system: &SystemSpec) -> Source {
         let is_classic =
             self.file.to_str().and_then(variations::find).is_some_and(|classic| classic.text == self.text);
-        if !is_classic || self.lacks_promise(FaultKind::Crash, spec, system) != Some(true) {
+        if !is_classic {
+            return self;
+        }
+        let mut fitted = self.with_life_cycle_of(system);
+        // Only where steps cannot be seen must a delay keep them apart.
+        if spec.on.name() == "sim" && fitted.text.contains("wait step ") {
+            fitted.text = fitted.text.replace("packets:delay=20ms:all\n", "\n");
+        }
+        fitted.with_promised_stops(spec, system)
+    }
+
+    fn with_promised_stops(self, spec: &TestSpec, system: &SystemSpec) -> Source {
+        if self.lacks_promise(FaultKind::Crash, spec, system) != Some(true) {
             return self;
         }
         let text = self.text.lines().map(|line| with_kill(line) + "\n").collect();
@@ -56,8 +72,9 @@ impl Source {
 
 /// Returns a line of a classic scenario with a kill in place of a power cut.
 fn with_kill(line: &str) -> String {
+    let (indent, step) = line.split_at(line.len() - line.trim_start().len());
     let replaced =
-        KILLS.iter().find_map(|(crash, kill)| Some(format!("{kill}{}", line.strip_prefix(crash)?)));
+        KILLS.iter().find_map(|(crash, kill)| Some(format!("{indent}{kill}{}", step.strip_prefix(crash)?)));
     replaced.unwrap_or_else(|| line.to_owned())
 }
 
@@ -68,7 +85,30 @@ impl Classic {
     /// # Errors
     /// The reason why it is left out.
     pub fn check_applies(&self, spec: &TestSpec, system: &SystemSpec) -> Result<(), String> {
-        let scenario = self.source().fitted_to(spec, system).parse().map_err(|error| error.why)?;
+        self.check_source(&self.source().fitted_to(spec, system), spec, system)
+    }
+
+    /// Returns the interruptions of its operation that apply to a test, and differ from each other there.
+    pub fn interruptions_for(&self, spec: &TestSpec, system: &SystemSpec) -> Vec<&'static str> {
+        let has_connections =
+            matches!(system, SystemSpec::Defined(definition) if !definition.speaks_maelstrom());
+        let mut seen = BTreeSet::new();
+        let applies = |interruption: &&str| {
+            let Some(source) = interruptions::find(&interruptions::name(self.name, 1, interruption)) else {
+                return false;
+            };
+            let source = source.fitted_to(spec, system);
+            let steps = source.text.split_once('\n').unwrap_or_default().1.to_owned();
+            (has_connections || !steps.contains("connection:"))
+                && self.check_source(&source, spec, system).is_ok()
+                && seen.insert(steps)
+        };
+        self.interruptions().filter(applies).collect()
+    }
+
+    /// Checks its text, or that of one of its variations.
+    fn check_source(&self, source: &Source, spec: &TestSpec, system: &SystemSpec) -> Result<(), String> {
+        let scenario = source.parse().map_err(|error| error.why)?;
         let nodes = self.check_suits(&scenario, spec, system)?;
         let missing: Vec<String> = untolerated(&scenario, system, nodes)?.into_values().collect();
         if missing.is_empty() {
@@ -79,7 +119,10 @@ impl Classic {
 
     /// Returns whether it is written for such a system and test, whichever faults the system tolerates.
     pub fn suits(&self, spec: &TestSpec, system: &SystemSpec) -> bool {
-        self.source().parse().is_ok_and(|scenario| self.check_suits(&scenario, spec, system).is_ok())
+        self.source()
+            .with_life_cycle_of(system)
+            .parse()
+            .is_ok_and(|scenario| self.check_suits(&scenario, spec, system).is_ok())
     }
 
     /// Checks all but the faults of its parsed text, and returns the number of nodes with which it would run.
@@ -90,7 +133,15 @@ impl Classic {
             return Err("a node of viewstamped cannot recover while it is cut off from another".to_owned());
         }
         check_calls(scenario, spec, system)?;
-        nodes_of(scenario, spec, system)
+        let nodes = nodes_of(scenario, spec, system)?;
+        if self.family == Family::LifeCycle || self.has_operation() {
+            self.check_promised(system)?;
+            scenario
+                .sample_plan(system, nodes)
+                .and(scenario.check_test(spec))
+                .map_err(|mistake| mistake.why)?;
+        }
+        Ok(nodes)
     }
 
     /// Returns what its title suggests but is no promise of this test, and why.
@@ -109,6 +160,10 @@ impl Classic {
 fn check_family(family: Family, system: &SystemSpec) -> Result<(), String> {
     let name = system.name();
     match (family, system) {
+        (Family::LifeCycle, _) if !system.application().roles.is_empty() => {
+            Err(format!("the nodes of {name} have roles, so their majorities are unknown"))
+        }
+        (Family::LifeCycle, _) => check_family(Family::Consensus, system),
         (Family::Consensus, SystemSpec::Protocol(_)) if name.starts_with("primary-backup") => {
             Err(format!("{name} uses no quorums"))
         }
@@ -117,6 +172,9 @@ fn check_family(family: Family, system: &SystemSpec) -> Result<(), String> {
         }
         (Family::Consensus, _) if has_elected_leaders(system) => Ok(()),
         (Family::Consensus, SystemSpec::Protocol(_)) => Err(format!("{name} elects no leader")),
+        (Family::Consensus, SystemSpec::Defined(definition)) if definition.speaks_maelstrom() => {
+            Err(format!("the setting `requests` of {name} has no \"status\""))
+        }
         (Family::Consensus, SystemSpec::Defined(_)) => Err(format!("{name} has no leader probe")),
         (Family::Commit, SystemSpec::Protocol(_)) if protocols::commits_across_nodes(name) => Ok(()),
         (Family::Commit, SystemSpec::Defined(_)) if !system.reports_leader() => Ok(()),
@@ -169,6 +227,13 @@ fn untolerated(
 
     for line in &scenario.lines {
         let fault = match &line.step {
+            Step::Name { name, pick: Pick::Spare, .. }
+            | Step::Wait(Wait::Steps(StepWait { name: Some(name), .. })) => {
+                names.insert(name, vec![NodeId(nodes)]);
+                continue;
+            }
+            Step::Members { joins: true, .. } => "members:grow",
+            Step::Members { .. } => "members:shrink",
             Step::Name { name, pick, of, except } => {
                 let excluded = named(except, &names);
                 let mut chosen = named(of, &names);
@@ -192,7 +257,7 @@ fn untolerated(
             }
             Step::Fault(fault) => fault,
             // Whichever links it keeps, such a step needs a system that tolerates partitions.
-            Step::Connect(_) => "partition:drop=n1/n2",
+            Step::Connect(_) if nodes > 1 => "partition:drop=n1/n2",
             _ => continue,
         };
 
@@ -309,7 +374,7 @@ mod tests {
         let system = SystemSpec::Defined(systems::Definition::parse(&text, None).unwrap().into());
         let text = source.clone().fitted_to(&TestSpec::new("a"), &system).text;
         ["crash", "kill"]
-            .map(|kind| text.contains(&format!("\n{kind}:")) && text.contains(&format!("repair:{kind}")))
+            .map(|kind| text.contains(&format!(" {kind}:")) && text.contains(&format!("repair:{kind}")))
     }
 
     #[test]

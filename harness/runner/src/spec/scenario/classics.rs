@@ -9,6 +9,18 @@ pub enum Family {
     Consensus,
     /// Transactions across nodes, each of which can coordinate them.
     Commit,
+    /// Operations in the life of a cluster whose majority elects a leader.
+    LifeCycle,
+}
+
+impl Family {
+    pub fn name(self) -> &'static str {
+        match self {
+            Family::Consensus => "consensus",
+            Family::Commit => "commit",
+            Family::LifeCycle => "life cycle",
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -38,7 +50,13 @@ pub const ALL: &[Classic] = classics! {
     Commit in "commit":
         "coordinator-crashes" "participant-crashes" "coordinator-crashes-in-sync"
         "participant-crashes-in-sync" "all-nodes-crash" "coordinator-forgets" "coordinator-cut-off"
-        "decision-lost" "votes-lost" "prepare-late" "locks-across-restart" "write-skew";
+        "decision-lost" "votes-lost" "prepare-late" "locks-across-restart" "write-skew" "transaction"
+        "recovery";
+    LifeCycle in "life-cycle":
+        "election" "write" "catch-up" "old-leader-returns" "snapshot" "catch-up-by-snapshot"
+        "old-leader-gets-snapshot" "join" "promotion" "join-by-snapshot" "snapshot-with-members"
+        "remove-follower" "remove-leader" "removed-node-runs-on" "shrink-to-one" "grow-from-one" "hand-over"
+        "hand-over-to-lagging" "come-back-empty" "majority-writes";
 };
 
 pub fn find(name: &str) -> Option<&'static Classic> {

@@ -3,7 +3,7 @@
 use super::calls::CALLS;
 use super::template::{Language, Lookup, fill};
 use super::text::{self, Quotes, first_word};
-use cluster::{Command, Content, Request, Session};
+use cluster::{AdminRequest, Command, Content, Request, Session};
 use history::NodeId;
 use systems::SystemSpec;
 
@@ -50,6 +50,9 @@ pub struct CommandTemplate {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CommandKind {
     Line(String),
+    /// The operations of the life cycle. A hand-over has the name of the next leader.
+    Snapshot,
+    HandOver(String),
     Http {
         method: String,
         path: String,
@@ -74,6 +77,8 @@ pub enum Body {
 pub struct Destination {
     /// `None` for the place where clients run.
     pub node: Option<NodeId>,
+    /// The node that the command is about.
+    pub subject: Option<NodeId>,
     /// The driver for a statement that names none.
     pub driver: Option<Driver>,
     pub session: Session,
@@ -86,7 +91,10 @@ impl CommandTemplate {
         let is_in_capitals = first.contains(char::is_uppercase) && !first.contains(char::is_lowercase);
         let is_call = rest.starts_with('{') || CALLS.iter().any(|(name, _)| name.eq_ignore_ascii_case(first));
         let names_driver = Driver::named(first).is_some() && !rest.is_empty();
-        text.starts_with('$') || is_request(first, rest) || (is_in_capitals || names_driver) && !is_call
+        text.starts_with('$')
+            || parse_operation(text).is_some()
+            || is_request(first, rest)
+            || (is_in_capitals || names_driver) && !is_call
     }
 
     /// Parses a command. A text that is neither a command line nor a request is a statement.
@@ -94,6 +102,8 @@ impl CommandTemplate {
         let (first, rest) = first_word(text);
         let kind = if let Some(line) = text.strip_prefix('$') {
             CommandKind::Line(line.trim().to_owned())
+        } else if let Some(operation) = parse_operation(text) {
+            operation
         } else if is_request(first, rest) {
             let (path, body) = split_body(rest)?;
             CommandKind::Http { method: first.to_owned(), path: path.to_owned(), body, headers: Vec::new() }
@@ -113,6 +123,15 @@ impl CommandTemplate {
         Ok(CommandTemplate { kind, port: None })
     }
 
+    /// Returns its request if it is an operation of the life cycle. `subject` is the node that it is about.
+    pub fn operation(&self, subject: Option<NodeId>) -> Option<AdminRequest> {
+        match self.kind {
+            CommandKind::Snapshot => Some(AdminRequest::Snapshot),
+            CommandKind::HandOver(_) => Some(AdminRequest::HandOver(subject.unwrap_or(NodeId(1)))),
+            _ => None,
+        }
+    }
+
     /// Returns the command with its values, and its text for people.
     pub fn fill(&self, to: Destination, lookup: &mut Lookup<'_>) -> Result<(Command, String), String> {
         let (content, shown) = match &self.kind {
@@ -128,6 +147,10 @@ impl CommandTemplate {
                 };
                 return Ok((command, format!("$ {line}")));
             }
+            CommandKind::Snapshot | CommandKind::HandOver(_) => {
+                let (node, request) = to.node.zip(self.operation(to.subject)).ok_or("that needs a node")?;
+                return Ok((Command::Administer(node, request), request.to_string()));
+            }
             CommandKind::Http { method, path, body, headers } => {
                 fill_request(method, path, body, headers, lookup)?
             }
@@ -137,6 +160,14 @@ impl CommandTemplate {
         };
         let node = to.node.ok_or("`clients` can only run a command line, as in `clients: $ ./check.sh`")?;
         Ok((Command::Request(node, Request { port: self.port.clone(), content }), shown))
+    }
+}
+
+fn parse_operation(text: &str) -> Option<CommandKind> {
+    match text.split_whitespace().collect::<Vec<_>>()[..] {
+        ["snapshot"] => Some(CommandKind::Snapshot),
+        ["hand", "over", "to", next] => Some(CommandKind::HandOver(next.to_owned())),
+        _ => None,
     }
 }
 

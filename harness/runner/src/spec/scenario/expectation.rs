@@ -66,6 +66,8 @@ pub enum Expected {
     SomeNodes(Nodes),
     /// Nodes that run and serve.
     Ready,
+    /// Nodes that are as far in the log as the leader.
+    Current,
 }
 
 /// An expected value.

@@ -1,7 +1,7 @@
 //! Checks a scenario against the system of a test, and derives what the test needs for it.
 
 use super::step_checker::StepChecker;
-use super::{CommandKind, Line, Mistake, Scenario, Step, Subject, Target};
+use super::{CommandKind, Line, Mistake, Scenario, Step, Subject, Target, Wait};
 use crate::backends::Disks;
 use crate::spec::rules::Rules;
 use crate::spec::{TestSpec, guarantees, setup};
@@ -37,8 +37,18 @@ impl Scenario {
     pub fn first_command(&self) -> Option<&Line> {
         self.lines.iter().find(|line| match &line.step {
             Step::ChangeStart(_, change) => !change.settings.is_empty(),
-            step => matches!(step, Step::Command { .. }),
+            step => matches!(step, Step::Command { command, .. } if command.operation(None).is_none()),
         })
+    }
+
+    /// Returns whether nodes join or leave in it.
+    pub fn changes_members(&self) -> bool {
+        self.lines.iter().any(|line| matches!(line.step, Step::Members { .. }))
+    }
+
+    /// Returns whether it waits for the steps of an operation.
+    pub fn counts_steps(&self) -> bool {
+        self.lines.iter().any(|line| matches!(line.step, Step::Wait(Wait::Steps(_))))
     }
 
     /// Returns whether it runs a command line on a node.
@@ -78,7 +88,14 @@ impl Scenario {
     /// Checks the steps that only some tests and targets can take.
     pub fn check_test(&self, spec: &TestSpec) -> Result<(), Mistake> {
         for line in &self.lines {
-            match line.step {
+            match &line.step {
+                Step::Command { command, .. }
+                    if command.operation(None).is_some()
+                        && protocols::catalog::lookup(&spec.system).is_some()
+                        && spec.on.name() != "sim" =>
+                {
+                    return Err(line.mistake("a built-in protocol takes this request only with --on sim"));
+                }
                 Step::Load(_) if !spec.command.is_empty() || spec.operations.is_some() => {
                     return Err(
                         line.mistake("a command or --operations cannot be started and stopped; use `load`")

@@ -3,11 +3,12 @@
 use super::calls::CallTemplate;
 use super::commands::{CommandKind, CommandTemplate};
 use super::expectation::{Expectation, Expected, Phrase, Strength};
+use super::life_cycle::{parse_change, parse_whole};
 use super::nodes::{Choice, parse_choice, parse_nodes};
 use super::text::{self, first_word, is_word};
-use super::waits::{parse_length, parse_wait};
+use super::waits::{parse_length, parse_step_wait, parse_wait};
 use super::{ALL, Length, Line, Pick, Step, Subject, Target, Wait};
-use cluster::StartChange;
+use cluster::{Manner, StartChange};
 use history::suggest;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +18,8 @@ pub const MAX_TIMES: u32 = 10_000;
 /// The words with which a line can begin, and that cannot be names.
 const KEYWORDS: [&str; 7] = ["nodes", "load", "wait", "start", "resume", "connect", "repair"];
 /// The other words with which a line can begin, besides names and faults.
-const VERBS: [&str; 8] = ["stop", "kill", "crash", "pause", "restart", "wipe", "repeat", "stopped"];
+const VERBS: [&str; 10] =
+    ["stop", "kill", "crash", "pause", "restart", "wipe", "join", "remove", "repeat", "stopped"];
 /// The words that cannot be names, besides the keywords.
 const RESERVED: [&str; 12] = [
     "leader",
@@ -67,6 +69,9 @@ struct Options {
 /// Parses a line. It has several steps if it restarts or wipes nodes.
 pub fn parse_line(number: usize, text: &str, results: &Results) -> Result<Vec<Line>, String> {
     text::check_closed(text)?;
+    if let Some(lines) = parse_whole(number, text) {
+        return lines;
+    }
     let in_background = text.ends_with('&');
     let rest = text.strip_suffix('&').unwrap_or(text).trim_end();
     let mut options = Options::default();
@@ -85,6 +90,7 @@ pub fn parse_line(number: usize, text: &str, results: &Results) -> Result<Vec<Li
     }
 
     let mut steps = match name {
+        Some(_) if let Some(wait) = parse_step_wait(rest, name) => vec![Step::Wait(wait?)],
         Some(name) if !rest.contains(':') => {
             let Choice { pick, of, except } = parse_choice(rest)?;
             vec![Step::Name { name: name.to_owned(), pick, of, except }]
@@ -140,6 +146,8 @@ impl Options {
         let may_wait = is_tried || step.is_fault();
         let mistake = if self.port.is_some() || !self.headers.is_empty() {
             "only a request or a statement can have `port`, and only a request `header`"
+        } else if in_background && matches!(step, Step::Members { must_complete: true, .. }) {
+            "a change that must complete cannot go to the background"
         } else if in_background && (!may_wait || matches!(step, Step::ChangeStart(..))) {
             "only calls, commands, conditions and faults can go to the background with `&`"
         } else if self.lasting.is_some() && !is_tried {
@@ -189,6 +197,9 @@ pub fn parse_times(count: &str) -> Result<u32, String> {
 
 fn parse_steps(text: &str, results: &Results) -> Result<Vec<Step>, String> {
     let (first, rest) = first_word(text);
+    if matches!(first, "join" | "remove") && !rest.is_empty() && !text.contains(':') {
+        return parse_change(first == "join", rest);
+    }
     let (before_colon, _) = text.split_once(':').unwrap_or((text, ""));
     if let Some((subject, phrase)) = split_condition(text)
         && subject.len() <= before_colon.len()
@@ -197,7 +208,9 @@ fn parse_steps(text: &str, results: &Results) -> Result<Vec<Step>, String> {
     }
 
     let step = match (first, rest) {
-        _ if let Some(nodes) = text.strip_suffix(" may exit") => Step::MayExit(parse_nodes(nodes)?),
+        _ if let Some(nodes) = text.strip_suffix(" may exit") => {
+            Step::Manner(parse_nodes(nodes)?, Manner::MayExit)
+        }
         ("start", "load") => Step::Load(true),
         ("stop", "load") => Step::Load(false),
         ("stop", _) if results.contains(rest) => Step::End(rest.to_owned()),
@@ -279,7 +292,9 @@ fn parse_addressed(text: &str, results: &Results) -> Result<Step, String> {
         Choice { pick: Pick::All, of, except } if except.is_empty() => Target::Nodes(of),
         _ => return Err(format!("give these nodes a name first, as in `other = {to}`")),
     };
-    if !CommandTemplate::is_command(text) && !matches!(to, Target::Session(_) | Target::Clients) {
+    let command = split_condition(text).map_or(text, |(command, _)| command);
+    let is_command = CommandTemplate::is_command(text) || CommandTemplate::is_command(command);
+    if !is_command && !matches!(to, Target::Session(_) | Target::Clients) {
         return parse_call(to, text);
     }
 
@@ -365,6 +380,7 @@ fn of_nodes(subject: &Subject, phrase: &Phrase<'_>) -> Result<Expectation, Strin
         (Subject::Leader { .. }, "be", "none") => Expected::Nodes(Vec::new()),
         (Subject::Leader { .. }, "be", "any") => Expected::Any,
         (Subject::Nodes(_), "be", "ready") => Expected::Ready,
+        (Subject::Nodes(_), "be", "current") => Expected::Current,
         (Subject::Nodes(nodes), "be", "leader") => {
             return Err(format!("write `leader must be {}`", nodes.join("+")));
         }

@@ -11,9 +11,12 @@ mod expectation;
 mod faults;
 pub mod fields;
 mod fit;
+pub mod interruptions;
+mod life_cycle;
 mod line;
 mod longer;
 mod nodes;
+mod operations;
 mod parse;
 mod secrets;
 mod seen;
@@ -29,12 +32,13 @@ pub use calls::CallTemplate;
 pub use commands::{Body, CommandKind, CommandTemplate, Destination, Driver};
 pub use expectation::{Expectation, Expected, Finding, Strength};
 pub use faults::{connection_faults, fault_step, with_nodes_and_times};
+pub use life_cycle::QUORUM;
 pub use line::is_free_name;
 pub use longer::with_longer_delay;
 pub use seen::{End, Seen};
 pub use step_checker::COUNTER;
 
-use cluster::{HarnessError, StartChange};
+use cluster::{HarnessError, Manner, StartChange};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -153,6 +157,8 @@ pub struct Line {
     /// The line without its comment.
     pub text: String,
     pub step: Step,
+    /// What its failure means, if it is one of several steps that the line stands for.
+    pub meaning: &'static str,
     /// How long the step may take, if the line says that.
     pub limit: Option<Length>,
     /// For how long its expectation must hold (`, for 10s`).
@@ -181,6 +187,7 @@ impl Line {
             number,
             text,
             step,
+            meaning: "",
             limit: None,
             lasting: None,
             result: None,
@@ -209,6 +216,8 @@ impl Line {
     pub fn without_must(&self) -> String {
         let Some((before, rest)) = text::split_at_word(&self.text, "must") else { return self.text.clone() };
         match self.step {
+            _ if !self.meaning.is_empty() => format!("{before} -> {rest}"),
+            Step::Members { .. } => before.to_owned(),
             Step::Call { .. } if self.in_background => format!("{before} &"),
             Step::Call { .. } => before.to_owned(),
             _ => format!("{before} -> {rest}"),
@@ -253,8 +262,17 @@ pub enum Step {
     Load(bool),
     /// Changes how these stopped nodes are started.
     ChangeStart(Nodes, StartChange),
-    /// From now on it is no anomaly if these nodes exit by themselves.
-    MayExit(Nodes),
+    /// Sets how these nodes enter or leave the cluster from now on.
+    Manner(Nodes, Manner),
+    /// Adds these nodes to the members, or removes them.
+    Members {
+        joins: bool,
+        nodes: Nodes,
+        must_complete: bool,
+    },
+    /// The beginning and the end of a block whose number of rounds shows during the run.
+    BeginRound(Each),
+    EndRound,
     /// A fault or the repair of a kind, in the notation of faults.
     Fault(String),
     RepairAll,
@@ -265,6 +283,35 @@ pub enum Step {
     Wait(Wait),
 }
 
+/// What a block is repeated for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Each {
+    /// Each step of an operation, and its end.
+    Step,
+    /// Smallest majorities that together have all members.
+    Quorum,
+}
+
+/// A wait for the steps of the operation that the line before has begun: its sends, syncs and renames.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StepWait {
+    pub until: Until,
+    /// The nodes whose steps count.
+    pub of: Nodes,
+    /// The name for the node that is about to make the step.
+    pub name: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Until {
+    /// The end of the operation.
+    End,
+    /// The step with this number, from 1.
+    Number(u32),
+    /// The step with the number of the round.
+    Round,
+}
+
 /// Which of some nodes get a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pick {
@@ -273,6 +320,8 @@ pub enum Pick {
     /// One that the seed chooses.
     One,
     All,
+    /// The next node that can join.
+    Spare,
 }
 
 /// The receivers of a call.
@@ -311,7 +360,11 @@ pub enum Wait {
     /// The end of the call or command with this name.
     Result(String),
     /// A time that the seed draws between these two.
-    Time { shortest: Length, longest: Length },
+    Time {
+        shortest: Length,
+        longest: Length,
+    },
+    Steps(StepWait),
     /// The outcomes of all calls in the background.
     Answers,
     /// The events for which faults in the background wait, and the starts of nodes.
@@ -323,7 +376,10 @@ pub enum Wait {
     /// Such a write that has no outcome yet, whenever it began.
     OpenRequest,
     /// A text in the log of one of these nodes, written since the last call or fault began.
-    Log { nodes: Nodes, text: String },
+    Log {
+        nodes: Nodes,
+        text: String,
+    },
 }
 
 /// A length of time.
@@ -346,7 +402,15 @@ impl Length {
 impl Step {
     /// Returns whether it injects or repairs faults.
     pub fn is_fault(&self) -> bool {
-        matches!(self, Step::Fault(_) | Step::RepairAll | Step::Start(_) | Step::Resume(_) | Step::Connect(_))
+        matches!(
+            self,
+            Step::Fault(_)
+                | Step::RepairAll
+                | Step::Start(_)
+                | Step::Resume(_)
+                | Step::Connect(_)
+                | Step::Members { .. }
+        )
     }
 
     pub fn expectation(&self) -> Option<&Expectation> {

@@ -21,6 +21,9 @@ pub struct Choice {
 
 /// Parses `[leader|one] [[of] NODES] [except NODES]`.
 pub fn parse_choice(choice: &str) -> Result<Choice, String> {
+    if choice == "spare" {
+        return Ok(Choice { pick: Pick::Spare, of: Vec::new(), except: Vec::new() });
+    }
     let (chosen, except) = match text::split_at_word(choice, "except") {
         Some((chosen, except)) => (chosen, parse_nodes(except)?),
         None => (choice, Vec::new()),

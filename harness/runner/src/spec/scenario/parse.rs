@@ -4,7 +4,7 @@ use super::expectation::Expectation;
 use super::line::{Results, parse_line, parse_times, split_comment};
 use super::nodes::parse_nodes;
 use super::waits::LONGEST_TIME;
-use super::{Length, Line, Mistake, Scenario, Step, Subject, Wait, WrittenLine};
+use super::{Each, Length, Line, Mistake, Scenario, Step, StepWait, Subject, Until, Wait, WrittenLine};
 use crate::spec::setup;
 use history::wording::shortened;
 use history::{Call, CallKind};
@@ -99,6 +99,8 @@ struct Block {
     /// The white space before the word `repeat`.
     indent: String,
     times: u32,
+    /// What it is repeated for, in place of `times`.
+    each: Option<Each>,
     /// The index of its first step.
     first: usize,
 }
@@ -211,13 +213,25 @@ impl Parser {
 
         if let Some(count) = text.strip_prefix("repeat ").filter(|rest| !rest.contains('=')) {
             let count = count.trim_end_matches(':').trim_end().trim_end_matches("times");
-            let times = parse_times(count)?;
+            let each = count.strip_prefix("for each ").map(parse_each).transpose()?;
+            if each.is_some() && self.blocks.iter().any(|block| block.each == each) {
+                return Err("this block is within another one of its kind".to_owned());
+            }
+            let times = if each.is_some() { 1 } else { parse_times(count)? };
+            scenario
+                .lines
+                .extend(each.map(|each| Line::new(number, text.to_owned(), Step::BeginRound(each))));
             let first = scenario.lines.len();
-            self.blocks.push(Block { line: number, indent: indent.to_owned(), times, first });
+            self.blocks.push(Block { line: number, indent: indent.to_owned(), times, each, first });
             return Ok(());
         }
 
         for line in parse_line(number, text, &self.results)? {
+            if awaits_round(&line) && self.blocks.iter().all(|block| block.each != Some(Each::Step)) {
+                return Err(
+                    "give the step a number, or indent the line below `repeat for each step:`".to_owned()
+                );
+            }
             self.size.add(&line)?;
             self.results.extend(line.result.clone());
             if let Step::Name { name, .. } = &line.step {
@@ -237,6 +251,12 @@ impl Parser {
             if body.is_empty() {
                 return Err(Mistake::new(block.line, "indent the steps that are to be repeated"));
             }
+            if block.each == Some(Each::Step) && !lines[body.clone()].iter().any(awaits_round) {
+                return Err(Mistake::new(block.line, "the block needs a line `wait step`"));
+            }
+            if block.each.is_some() {
+                lines.push(Line { step: Step::EndRound, ..lines[block.first - 1].clone() });
+            }
             for index in (1..block.times).flat_map(|_| body.clone()) {
                 let copy = Line { is_repeated: true, longer: Duration::ZERO, ..lines[index].clone() };
                 self.size.add(&copy).map_err(|why| Mistake::new(block.line, why))?;
@@ -250,6 +270,18 @@ impl Parser {
             _ => Ok(()),
         }
     }
+}
+
+fn parse_each(text: &str) -> Result<Each, String> {
+    match text.trim() {
+        "step" => Ok(Each::Step),
+        "quorum" => Ok(Each::Quorum),
+        _ => Err("a block can be repeated `for each step` or `for each quorum`".to_owned()),
+    }
+}
+
+fn awaits_round(line: &Line) -> bool {
+    matches!(line.step, Step::Wait(Wait::Steps(StepWait { until: Until::Round, .. })))
 }
 
 fn parse_node_count(text: &str) -> Result<u16, String> {

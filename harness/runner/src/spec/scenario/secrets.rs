@@ -31,6 +31,7 @@ impl Source {
 
 fn add_command(command: &CommandKind, found: &mut Sources) {
     match command {
+        CommandKind::Snapshot | CommandKind::HandOver(_) => {}
         CommandKind::Line(text) | CommandKind::Statement { text, .. } => {
             let words = shlex::split(text).unwrap_or_default();
             let words: Vec<&str> = words.iter().map(String::as_str).collect();

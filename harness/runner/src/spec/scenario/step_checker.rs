@@ -2,12 +2,12 @@
 
 use super::faults::{fault_step, with_nodes_and_times};
 use super::{
-    ALL, CommandKind, CommandTemplate, Destination, Driver, Expected, Length, Line, Nodes, Pick, Scenario,
-    Step, Subject, Target, Wait,
+    ALL, CommandKind, CommandTemplate, Destination, Driver, Each, Expected, Length, Line, Nodes, Pick,
+    QUORUM, Scenario, Step, StepWait, Subject, Target, Wait,
 };
 use crate::spec::faults::{has_elected_leaders, registry};
-use cluster::{Session, StartChange};
-use history::{NodeId, Rng, suggest};
+use cluster::{AdminRequest, Manner, Session, StartChange};
+use history::{Fault, NodeId, Rng, Time, suggest};
 use nemesis::{Plan, Registry};
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +47,8 @@ pub struct StepChecker<'c> {
     results: BTreeMap<&'c str, Option<OpenSession>>,
     /// The values of the variables for each node of an imaginary cluster.
     variables: Vec<Variables>,
+    /// The names of nodes that have joined (`true`) or left.
+    changed: BTreeMap<&'c str, bool>,
     has_fault: bool,
     /// Whether a step so far measures a failover.
     has_failover: bool,
@@ -80,6 +82,7 @@ impl<'c> StepChecker<'c> {
             names: zones.iter().map(String::as_str).collect(),
             results: BTreeMap::new(),
             variables,
+            changed: BTreeMap::new(),
             has_fault: false,
             has_failover: false,
             plan: Plan::default(),
@@ -119,6 +122,13 @@ impl<'c> StepChecker<'c> {
                 let session = self.check_command(line, to, command)?;
                 self.add_result(line, session)?;
             }
+            Step::Condition { expectation, .. }
+                if expectation.expected == Expected::Current
+                    && line.meaning.is_empty()
+                    && !self.reports_progress() =>
+            {
+                return Err("`current` needs the field `applied` or `commit` in [status]".to_owned());
+            }
             Step::Condition { subject, .. } => self.check_subject(subject)?,
             Step::Load(_) if self.is_of_system("load") => {
                 return Err(
@@ -131,9 +141,31 @@ impl<'c> StepChecker<'c> {
             }
             Step::Load(runs) => self.has_load = *runs,
             Step::ChangeStart(nodes, change) => self.check_change(nodes, change)?,
-            Step::MayExit(nodes) => {
-                self.definition("`may exit`")?;
+            Step::Manner(nodes, manner) => {
+                self.check_manner(*manner)?;
                 self.check_nodes(nodes)?;
+            }
+            Step::Members { nodes, joins, .. } => {
+                self.changed.extend(nodes.iter().map(|name| (name.as_str(), *joins)));
+                if !self.has_members() {
+                    return Err(format!(
+                        "{} has no [members], which says how nodes join and leave",
+                        self.system.name()
+                    ));
+                }
+                self.check_nodes(nodes)?;
+                self.plan.0.push(nemesis::Step::exact(
+                    Time::ZERO,
+                    Fault::Members { join: Vec::new(), leave: Vec::new() },
+                ));
+            }
+            Step::BeginRound(Each::Quorum) => drop(self.names.insert(QUORUM)),
+            Step::Wait(Wait::Steps(StepWait { of, name, .. })) => {
+                self.check_nodes(of)?;
+                if let Some(name) = name {
+                    self.check_free(name)?;
+                    self.names.insert(name);
+                }
             }
             Step::Start(nodes) | Step::Resume(nodes) => self.check_nodes(nodes)?,
             Step::Fault(fault) => self.add_fault(fault)?,
@@ -141,7 +173,16 @@ impl<'c> StepChecker<'c> {
                 for group in groups {
                     self.check_nodes(group)?;
                 }
-                self.add_fault("partition:isolate:n1")?;
+                // A majority of two members is all of them, so nothing is cut.
+                let growth: i32 = self.changed.values().map(|joins| if *joins { 1 } else { -1 }).sum();
+                if *groups != [[QUORUM]] || i32::from(self.nodes) + growth > 2 {
+                    self.plan.0.push(fault_step(
+                        "partition:isolate:n1",
+                        &self.registry,
+                        self.nodes.max(2),
+                        Rng::new(0),
+                    )?);
+                }
             }
             Step::Wait(Wait::Time { longest, .. }) => self.check_length(*longest)?,
             Step::Wait(Wait::Log { nodes, .. }) => self.check_logs(nodes)?,
@@ -151,12 +192,50 @@ impl<'c> StepChecker<'c> {
                     line.text
                 ));
             }
-            Step::RepairAll | Step::Wait(_) | Step::End(_) => {}
+            Step::RepairAll | Step::Wait(_) | Step::End(_) | Step::BeginRound(_) | Step::EndRound => {}
         }
 
         self.has_failover |= self.has_fault && line.step.awaits_new_leader();
         self.has_fault |= line.step.is_fault();
         Ok(())
+    }
+
+    fn reports_progress(&self) -> bool {
+        match self.system {
+            SystemSpec::Defined(definition) => definition.reports_progress(),
+            SystemSpec::Protocol(_) => has_elected_leaders(self.system),
+        }
+    }
+
+    fn has_members(&self) -> bool {
+        match self.system {
+            SystemSpec::Defined(definition) => definition.members.is_some(),
+            SystemSpec::Protocol(info) => info.tolerates.contains(&"members"),
+        }
+    }
+
+    fn check_manner(&self, manner: Manner) -> Result<(), String> {
+        match manner {
+            Manner::MayExit => self.definition("`may exit`").map(drop),
+            Manner::JoinsAsLearner => self.check_operation(AdminRequest::AddLearner(NodeId(1))),
+            Manner::RunsOn => Ok(()),
+        }
+    }
+
+    fn check_operation(&self, request: AdminRequest) -> Result<(), String> {
+        let (system, key) = (self.system.name(), request.name());
+        match self.system {
+            SystemSpec::Protocol(info) if info.name == "raft" => Ok(()),
+            SystemSpec::Protocol(_) => Err(format!("{system} has no operation `{key}`")),
+            SystemSpec::Defined(definition) if definition.can_administer(request) => Ok(()),
+            SystemSpec::Defined(definition) if definition.speaks_maelstrom() => {
+                Err(format!("the setting `requests` of {system} has no \"{key}\""))
+            }
+            SystemSpec::Defined(definition) if definition.lifecycle.action(request).is_some() => {
+                Err(format!("{system} takes snapshots only by itself, so make enough writes instead"))
+            }
+            SystemSpec::Defined(_) => Err(format!("{system} has no `{key}` in [lifecycle]")),
+        }
     }
 
     fn check_free(&self, name: &str) -> Result<(), String> {
@@ -204,6 +283,13 @@ impl<'c> StepChecker<'c> {
         to: &Target,
         command: &CommandTemplate,
     ) -> Result<Option<OpenSession>, String> {
+        if let Some(request) = command.operation(None) {
+            if let CommandKind::HandOver(next) = &command.kind {
+                self.check_nodes(&vec![next.clone()])?;
+                self.check_leader()?;
+            }
+            return self.check_operation(request).map(|()| None);
+        }
         let definition = self.definition("a command")?;
         let of_clients = Driver::of(self.system);
         let session = match (to, &command.kind) {
@@ -232,6 +318,7 @@ impl<'c> StepChecker<'c> {
         }
         let destination = Destination {
             node: if *to == Target::Clients { None } else { Some(NodeId(1)) },
+            subject: None,
             driver: session.map_or(of_clients, |session| session.driver),
             session: Session::default(),
         };
@@ -327,10 +414,13 @@ impl<'c> StepChecker<'c> {
         if has_elected_leaders(self.system) {
             return Ok(());
         }
-        Err(format!(
-            "{} reports no elected leader; name a node such as n1, or add the probe `leader` to [cluster] in its definition",
-            self.system.name()
-        ))
+        let remedy = match self.system {
+            SystemSpec::Defined(definition) if definition.speaks_maelstrom() => {
+                "let it answer `status`, and add --set 'requests=[\"status\"]' (docs/reference/maelstrom.md)"
+            }
+            _ => "add the probe `leader` to [cluster] in its definition",
+        };
+        Err(format!("{} reports no elected leader; name a node such as n1, or {remedy}", self.system.name()))
     }
 
     fn check_length(&self, length: Length) -> Result<(), String> {

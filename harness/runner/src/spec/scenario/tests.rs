@@ -192,7 +192,8 @@ fn each_classic_scenario_names_its_story_and_its_mistake() {
         let scenario = classic.source().parse().unwrap();
         let has_mistake = scenario.written.iter().any(|line| line.likely_mistake.is_some());
         assert!(
-            scenario.title.is_some() && (has_mistake || scenario.likely_mistake.is_some()),
+            scenario.title.is_some()
+                && (has_mistake || scenario.likely_mistake.is_some() || classic.has_operation()),
             "{}",
             classic.name
         );

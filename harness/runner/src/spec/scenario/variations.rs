@@ -17,6 +17,9 @@ pub fn find(name: &str) -> Option<Source> {
     if let Some(classic) = classics::find(name) {
         return Some(classic.source());
     }
+    if name.contains('@') {
+        return super::interruptions::find(name);
+    }
     let text = match name.strip_suffix(VARIED) {
         Some(original) => with_other_waits(&parsed(original)?),
         None => {
@@ -29,12 +32,16 @@ pub fn find(name: &str) -> Option<Source> {
 
 /// Returns the classic scenarios of which the scenario or the variation with this name consists.
 pub fn originals(name: &str) -> impl Iterator<Item = &str> {
-    name.trim_end_matches(VARIED).split('+')
+    super::interruptions::operation_of(name).trim_end_matches(VARIED).split('+')
 }
 
 /// Returns the names of the variations of these scenarios: each with other waits, and each before the next
 /// one that can follow it.
 pub fn names(originals: &[&Classic]) -> Vec<String> {
+    // The variations of an operation are its interruptions.
+    let mut originals = originals.to_vec();
+    originals.retain(|classic| !classic.has_operation() && classic.family != classics::Family::LifeCycle);
+
     let mut names = Vec::new();
     for (index, first) in originals.iter().enumerate() {
         names.push(format!("{}{VARIED}", first.name));
@@ -66,13 +73,17 @@ fn head(scenario: &Scenario) -> String {
 /// Returns a scenario in which each wait takes from half to twice its time, and each fault may come later.
 fn with_other_waits(scenario: &Scenario) -> String {
     let mut text = head(scenario);
-    for line in &scenario.lines {
-        let _ = match &line.step {
-            Step::Wait(Wait::Time { shortest, longest }) => {
-                writeln!(text, "wait {}..{}", scaled(*shortest, 0.5), scaled(*longest, 2.0))
+    for line in &scenario.written {
+        let step = scenario.lines.iter().find(|step| step.number == line.number).map(|step| &step.step);
+        let _ = match step {
+            Some(Step::Wait(Wait::Time { shortest, longest })) => {
+                let wait = format!("wait {}..{}", scaled(*shortest, 0.5), scaled(*longest, 2.0));
+                writeln!(text, "{}", line.indent(&wait))
             }
-            step if step.is_fault() => writeln!(text, "{ADDED_WAIT}\n{}", line.text),
-            _ => writeln!(text, "{}", line.text),
+            Some(step) if step.is_fault() => {
+                writeln!(text, "{}\n{}", line.indent(ADDED_WAIT), line.indent(&line.text))
+            }
+            _ => writeln!(text, "{}", line.indent(&line.text)),
         };
     }
     text
@@ -95,12 +106,12 @@ fn in_a_row(first: &Scenario, second: &Scenario) -> Option<String> {
 
     let mut text =
         head(&Scenario { title: Some("Two classic scenarios in a row".to_owned()), ..first.clone() });
-    for line in &first.lines {
-        let _ = writeln!(text, "{}", line.text);
+    for line in &first.written {
+        let _ = writeln!(text, "{}", line.indent(&line.text));
     }
     text.push_str(INTERLUDE);
-    for line in &second.lines {
-        let _ = writeln!(text, "{}", line.text);
+    for line in &second.written {
+        let _ = writeln!(text, "{}", line.indent(&line.text));
     }
     Some(text)
 }

@@ -2,7 +2,8 @@
 
 use super::line::Results;
 use super::nodes::parse_nodes;
-use super::{ALL, Length, Wait, text};
+use super::{ALL, Length, StepWait, Until, Wait, text};
+use history::steps::MAX_STEPS;
 use history::suggest;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ pub const LONGEST_TIME: Duration = Duration::from_secs(24 * 3600);
 const MAX_FAILOVERS: f64 = 1_000.0;
 
 pub fn parse_wait(text: &str, results: &Results) -> Result<Wait, String> {
-    const EVENTS: [&str; 6] = ["answers", "faults", "write", "request", "open request", "log"];
+    const EVENTS: [&str; 7] = ["answers", "faults", "write", "request", "open request", "log", "steps"];
     let text = text.strip_prefix("for ").unwrap_or(text).trim();
     match text {
         "answers" => return Ok(Wait::Answers),
@@ -21,6 +22,9 @@ pub fn parse_wait(text: &str, results: &Results) -> Result<Wait, String> {
         "leader" => return Err("give the leader a name, as in `new = leader`, which waits for it".to_owned()),
         _ if results.contains(text) => return Ok(Wait::Result(text.to_owned())),
         _ => {}
+    }
+    if let Some(wait) = parse_step_wait(text, None) {
+        return wait;
     }
     if let Some(rest) = text.strip_prefix("log ") {
         return parse_log_wait(rest.trim());
@@ -51,6 +55,21 @@ pub fn parse_wait(text: &str, results: &Results) -> Result<Wait, String> {
         );
     }
     Ok(Wait::Time { shortest, longest })
+}
+
+/// Parses `steps`, `step` or `step NUMBER`, perhaps with `of NODES`. Returns `None` for any other text.
+pub fn parse_step_wait(text: &str, name: Option<&str>) -> Option<Result<Wait, String>> {
+    let (text, nodes) = text::split_at_word(text, "of").unwrap_or((text, ALL));
+    let until = match text::first_word(text) {
+        ("steps", "") if name.is_none() => Until::End,
+        ("step", "") => Until::Round,
+        ("step", number) if number.starts_with(char::is_numeric) => match number.parse() {
+            Ok(number @ 1..=MAX_STEPS) => Until::Number(number),
+            _ => return Some(Err(format!("the steps of an operation have the numbers 1 to {MAX_STEPS}"))),
+        },
+        _ => return None,
+    };
+    Some(parse_nodes(nodes).map(|of| Wait::Steps(StepWait { until, of, name: name.map(str::to_owned) })))
 }
 
 /// Parses `"TEXT" [of NODES]`.

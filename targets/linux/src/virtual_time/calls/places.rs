@@ -8,16 +8,25 @@
 use super::transfer::Transfer;
 use super::{Call, Outcome, Step, require};
 use crate::virtual_time::places::templates::{self, LONGEST_TEXT};
+use crate::virtual_time::requests::{CONTROLLER, Host};
 use crate::virtual_time::schedule::descriptors::Kind;
 use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::storage::Files;
-use history::Access;
+use history::{Access, NodeId};
 
 impl Call<'_> {
     /// Counts the call for crash points and places. `subject` returns its file or receiver, or `None` if the
     /// call does not count. Returns whether a fault strikes here. Then the thread or its machine is held, and
     /// the call must wait.
     pub(super) fn reaches(&mut self, access: Access, subject: impl Fn(&Files) -> Option<String>) -> bool {
+        if matches!(access, Access::Sync | Access::Rename)
+            && self.has_steps()
+            && let Some(file) = subject(&self.shared.files)
+            && self.shared.steps.use_file(NodeId(self.machine.host), access, &file)
+        {
+            return self.stop_at_step();
+        }
+
         let super::Shared { crash_points, files, places, first_start, network, .. } = self.shared;
         if first_start.calls_left > 0
             && access != Access::Send
@@ -52,6 +61,26 @@ impl Call<'_> {
             self.hold(time);
         }
         is_crash_point || held.is_some()
+    }
+
+    /// Like [`Call::reaches`], for the steps among the messages to another machine.
+    pub(super) fn reaches_step(&mut self, receiver: Host, transfer: &Transfer) -> bool {
+        if !self.has_steps() || receiver == CONTROLLER || self.waited.is_some() {
+            return false;
+        }
+        let bytes = transfer.gather(self, 0).unwrap_or_default();
+        let [from, to] = [self.machine.host, receiver].map(NodeId);
+        self.shared.steps.send(from, to, transfer.length(), &bytes) && self.stop_at_step()
+    }
+
+    fn has_steps(&self) -> bool {
+        self.shared.steps.is_on() && self.machine.host != CONTROLLER && !self.machine.is_bystander
+    }
+
+    fn stop_at_step(&mut self) -> bool {
+        self.shared.is_at_step = true;
+        self.hold(0);
+        true
     }
 
     /// Like [`Call::reaches`], for a write that may be a line of a log, or an assertion.

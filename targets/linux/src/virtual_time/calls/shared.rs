@@ -10,6 +10,7 @@ use crate::virtual_time::places::Places;
 use crate::virtual_time::requests::{Answer, Host, Request};
 use crate::virtual_time::storage::{CrashPoints, Files};
 use history::Rng;
+use history::steps::StepCounter;
 use requests::Tamperer;
 use std::cell::RefCell;
 use std::io;
@@ -27,6 +28,9 @@ pub struct Shared {
     pub files: Files,
     pub crash_points: CrashPoints,
     pub places: Places,
+    pub steps: StepCounter,
+    /// Whether a node has just reached the step at which all must stop.
+    pub is_at_step: bool,
     /// The files of the Unix sockets that programs of this world have made.
     pub own_sockets: std::collections::BTreeSet<FileId>,
     /// Draws the order in which a name lookup returns the addresses of replicas.
@@ -59,6 +63,8 @@ impl Shared {
             files,
             crash_points,
             places: Places::default(),
+            steps: StepCounter::default(),
+            is_at_step: false,
             own_sockets: Default::default(),
             first_start: KillAtFirstStart::default(),
             names_rng: rng.split("names"),
@@ -136,6 +142,11 @@ impl Shared {
                 Answer::Done
             }
             Request::TakeReached => Answer::Reached(std::mem::take(&mut self.crash_points.reached)),
+            Request::CountSteps(counting) => {
+                self.steps.begin(counting);
+                Answer::Done
+            }
+            Request::CountedSteps => Answer::Steps(self.steps.counted()),
             Request::MainPhase(lasts) => {
                 self.files.assertions.origin.get_or_insert(network.now);
                 self.places.set_main_phase(lasts);

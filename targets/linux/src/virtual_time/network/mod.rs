@@ -263,10 +263,13 @@ impl Network {
 
     /// Returns the other machine with which a socket is connected, unless it serves Tribunal's own requests.
     pub fn other_machine(&self, socket: &Socket) -> Option<Host> {
-        let local = socket.local;
-        let peer = socket.peer?;
-        let other = ports::route(socket.host, peer.ip()).ok()?;
-        if other != socket.host && local.port() != self.control_port { Some(other) } else { None }
+        let other = self.other_host(socket.host, socket.peer?.ip())?;
+        if socket.local.port() != self.control_port { Some(other) } else { None }
+    }
+
+    /// Returns the machine that `host` reaches at an address, unless that is `host` itself.
+    pub fn other_host(&self, host: Host, address: std::net::IpAddr) -> Option<Host> {
+        ports::route(host, address).ok().filter(|other| *other != host)
     }
 
     /// Returns the socket of which a program has the end with this inode number.

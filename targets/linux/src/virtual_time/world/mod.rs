@@ -73,6 +73,8 @@ pub struct World {
     harsh_until: u64,
     /// The thread of the controller that waits for hits at places.
     awaiting_hits: Option<Tracee>,
+    /// The thread of the controller that waits until the nodes stop at a step.
+    awaiting_step: Option<Tracee>,
     inexact: Option<String>,
     /// The differences from Linux that programs have met, each with their machines.
     differences: BTreeMap<String, BTreeSet<String>>,
@@ -176,6 +178,7 @@ impl World {
             starts: 0,
             harsh_until: 0,
             awaiting_hits: None,
+            awaiting_step: None,
             inexact: None,
             differences: BTreeMap::new(),
             log_times: LogTimes::default(),
@@ -282,6 +285,7 @@ impl World {
                 self.shared.borrow_mut().places.set_time(self.now);
                 self.run(host, output).map_err(|why| format!("{}: {why}", self.hosts[&host].name))?;
                 self.report_hits();
+                self.stop_at_step();
                 self.interrupt_first_start(host)?;
             }
             let woken = std::mem::take(&mut self.shared.borrow_mut().network.woken);
@@ -301,6 +305,19 @@ impl World {
         if has_hits && let Some(waiter) = self.awaiting_hits.take() {
             let hits = std::mem::take(&mut self.shared.borrow_mut().places.hits);
             self.answer(CONTROLLER, waiter, &Ok(Answer::PlaceHits(hits)));
+        }
+    }
+
+    /// If a node has reached the awaited step, lets all nodes stand still while the controller acts.
+    fn stop_at_step(&mut self) {
+        if !std::mem::take(&mut self.shared.borrow_mut().is_at_step) {
+            return;
+        }
+        for (_, state) in self.hosts.iter_mut().filter(|(host, _)| **host != CONTROLLER) {
+            state.earliest = state.earliest.max(self.now + HOLD);
+        }
+        if let Some(waiter) = self.awaiting_step.take() {
+            self.answer(CONTROLLER, waiter, &Ok(Answer::Done));
         }
     }
 
@@ -514,6 +531,10 @@ impl World {
             }
             Request::AwaitHits => {
                 self.awaiting_hits = Some(thread);
+                return Ok(None);
+            }
+            Request::AwaitStep => {
+                self.awaiting_step = Some(thread);
                 return Ok(None);
             }
             Request::Signal(host, signal) => {

@@ -13,6 +13,7 @@ use crate::network::Network;
 use crate::platform::{ChildProcess, Hosts, PORTS, Placement, Platform, Simulation};
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig, SentMessage};
 use control::SimulatedControl;
+use history::steps::{Counted, Counting};
 use history::{CrashPoint, End, FaultKind, NodeId, Rng, ServiceTraffic, Time};
 use linux::net::{Hit, Rule};
 use linux::virtual_time::{Answer, PausedThread, Reached, Request, TracedPacket, address_of};
@@ -222,6 +223,18 @@ impl Simulation for Machines {
 
     fn await_calls(&self, points: Vec<CrashPoint>) {
         let _done = Request::Await(points).send();
+    }
+
+    fn count_steps(&self, counting: Counting) {
+        let _done = Request::CountSteps(counting).send();
+    }
+
+    fn counted_steps(&self) -> Counted {
+        if let Ok(Answer::Steps(counted)) = Request::CountedSteps.send() {
+            counted
+        } else {
+            Counted::default()
+        }
     }
 
     fn take_reached(&self) -> Vec<Reached> {

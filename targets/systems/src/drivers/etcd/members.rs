@@ -2,6 +2,7 @@
 
 use super::{Connection, Etcd, Failure, register};
 use crate::drivers::http_connection::HttpConnection;
+use cluster::AdminRequest;
 use history::Key;
 use serde_json::{Value as Json, json};
 use std::net::SocketAddr;
@@ -45,9 +46,26 @@ impl MembersConnection {
     ///
     /// # Errors
     /// If etcd refuses, or does not respond.
-    pub async fn add(&mut self, peer_url: &str) -> Result<(), String> {
-        let member = json!({"peerURLs": [peer_url]});
+    pub async fn add(&mut self, peer_url: &str, is_learner: bool) -> Result<(), String> {
+        let member = json!({"peerURLs": [peer_url], "isLearner": is_learner});
         self.0.post("cluster/member/add", &member).await.map(drop).map_err(describe)
+    }
+
+    /// Requests an operation that concerns the member with this URL.
+    ///
+    /// # Errors
+    /// If etcd refuses, or does not respond.
+    pub async fn administer(&mut self, request: AdminRequest, peer_url: &str) -> Result<(), String> {
+        let (path, field) = match request {
+            AdminRequest::AddLearner(_) => return self.add(peer_url, true).await,
+            AdminRequest::Promote(_) => ("cluster/member/promote", "ID"),
+            AdminRequest::HandOver(_) => ("maintenance/transfer-leadership", "targetID"),
+            AdminRequest::Snapshot => return Err("etcd takes snapshots only by itself".to_owned()),
+        };
+        let members = self.list().await?;
+        let member =
+            members.iter().find(|member| member.has_url(peer_url)).ok_or("that node is no member")?;
+        self.0.post(path, &json!({field: member.id})).await.map(drop).map_err(describe)
     }
 
     /// Removes the member with this URL, if there is one.

@@ -237,6 +237,7 @@ impl Connection {
     async fn post(&mut self, path: &str, request: &Json) -> Result<Json> {
         self.is_changing = is_change(path, request);
         let path = format!("/v3/{path}");
+        let is_hand_over = request.get("targetID").is_some();
         let body = request.to_string().into();
         let sent =
             self.http.send(Request { method: Method::POST, path, headers: self.headers.clone(), body }).await;
@@ -247,8 +248,8 @@ impl Connection {
         let status = received.status;
         let response = received.json.unwrap_or_default();
         if status == 200 {
-            // Every response of etcd has a header. Other fields are left out if they are false or empty.
-            if !response["header"].is_object() {
+            // Every response of etcd but one has a header. Other fields are left out if they are false or empty.
+            if !response["header"].is_object() && !is_hand_over {
                 return Err(Failure::Unknown(excerpt(&format!("not a response of etcd: {}", received.text))));
             }
             return Ok(response);

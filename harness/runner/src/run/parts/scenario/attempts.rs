@@ -14,9 +14,13 @@ use cluster::{Command, Ending, Execution, Session};
 use history::wording::shortened;
 use history::{NodeId, StepNote, Time};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The number of characters of a command that the history has.
 const RECORDED: usize = 2_000;
+
+/// How long after its request a hand-over may take, before it counts as failed.
+const HAND_OVER_TIME: Duration = Duration::from_secs(3);
 
 /// An attempt that has begun.
 pub enum Attempt {
@@ -47,6 +51,10 @@ pub struct Attempts<'r> {
     pub driver: Option<Driver>,
     /// The connection for the statements in the foreground, by node, driver and port.
     pub sessions: BTreeMap<(NodeId, Option<Driver>, Option<String>), Session>,
+    /// The next leader of each hand-over, and when it must lead, by the event of its request.
+    pub hand_overs: BTreeMap<usize, (NodeId, Time)>,
+    /// The index that the nodes must reach to be current, with the line and its count.
+    pub current: Option<((usize, u64), u64)>,
 }
 
 /// The line of an attempt, its node, and how often the line was taken.
@@ -99,12 +107,23 @@ impl Attempts<'_> {
             }
             _ => (Session::default(), None),
         };
-        let destination = Destination { node: of.node, driver, session };
+        let subject = match &template.kind {
+            CommandKind::HandOver(next) => match self.names.of_word(next).as_deref() {
+                Some([next]) => Some(*next),
+                _ => return Err(format!("{next} must stand for one node")),
+            },
+            _ => None,
+        };
+        let destination = Destination { node: of.node, subject, driver, session };
         let (command, text) = template.fill(destination, &mut |name| self.values(of, state).get(name))?;
 
         self.logs.skip_to_end(state);
         let event = note(of.line, of.node, &format!("→ {text}"), state);
-        let execution = state.cluster.execute(command);
+        let execution = match subject {
+            Some(next) if of.node == Some(next) => Execution::ended(Ending::Success, String::new()),
+            _ => state.cluster.execute(command),
+        };
+        self.hand_overs.extend(subject.map(|next| (event, (next, state.now() + HAND_OVER_TIME))));
         if let Some(name) = &of.line.result {
             let state = Progress::Running(execution.answer.clone());
             self.results.insert(
@@ -153,6 +172,16 @@ impl Attempts<'_> {
             Attempt::Command(execution, began) => {
                 let mut answer = execution.answer.lock();
                 answer.ending = answer.ending.take().or(ending);
+                if let Some(began) = began.filter(|_| answer.ending == Some(Ending::Success)) {
+                    match self.has_handed_over(began, state) {
+                        None => return Ok(None),
+                        Some(Ok(())) => {}
+                        Some(Err(why)) => {
+                            answer.ending = Some(Ending::Failure);
+                            answer.errors = why;
+                        }
+                    }
+                }
                 let mut seen = match &answer.ending {
                     None => return Ok(None),
                     Some(Ending::Impossible(why)) => return Err(why.clone()),
@@ -183,6 +212,58 @@ impl Attempts<'_> {
             }
         }
         Ok(Some(shown))
+    }
+
+    /// Returns whether the command with this event has led to its next leader, if it is a hand-over. Returns
+    /// `None` while that is open.
+    fn has_handed_over(&mut self, began: usize, state: &State<'_>) -> Option<Result<(), String>> {
+        let Some(&(next, deadline)) = self.hand_overs.get(&began) else { return Some(Ok(())) };
+        let now = state.now();
+        let leaders = self.names.leaders_among(&state.cluster.nodes(), now, state)?;
+        if !leaders.contains(&next) && now < deadline {
+            return None;
+        }
+        self.names.stop_watching(state);
+        if leaders.contains(&next) {
+            return Some(Ok(()));
+        }
+        Some(Err(format!(
+            "it was accepted, but after {HAND_OVER_TIME:?} {}",
+            self.names.who_leads(&leaders, state)
+        )))
+    }
+
+    /// Compares these nodes with the progress that the leader had at the first look.
+    fn look_at_progress(
+        &mut self,
+        of: Origin<'_>,
+        nodes: &[NodeId],
+        now: Time,
+        state: &State<'_>,
+    ) -> Option<(bool, String)> {
+        let leaders = self.names.leaders_among(&state.cluster.nodes(), now, state)?;
+        let numbers = state.cluster.readings().numbers.into_iter();
+        let progress: BTreeMap<NodeId, u64> =
+            numbers.filter_map(|(node, numbers)| Some((node, numbers.progress()?))).collect();
+        let origin = of.pending().origin;
+        let first = self.current.filter(|(known, _)| *known == origin).map(|(_, index)| index);
+        let of_leader = if let [leader] = leaders[..] { progress.get(&leader).copied() } else { None };
+        let index = match (first, of_leader) {
+            _ if progress.is_empty() && leaders.len() == 1 => 0,
+            // A later leader may know of less, until it commits an entry of its own.
+            (Some(first), Some(of_leader)) => first.min(of_leader),
+            (None, Some(of_leader)) => of_leader,
+            (_, None) => return Some((false, self.names.who_leads(&leaders, state))),
+        };
+        self.current = Some((origin, index));
+
+        let Some(node) = nodes.iter().find(|node| progress.get(node).copied().unwrap_or(0) < index) else {
+            self.names.stop_watching(state);
+            return Some((true, "all were current".to_owned()));
+        };
+        let own =
+            progress.get(node).map_or("reported no index".to_owned(), |own| format!("was at index {own}"));
+        Some((false, format!("{} {own}, and the leader at {index}", self.names.described_node(*node))))
     }
 
     /// Compares what was seen with the expectation of a line. `subject` begins the description.
@@ -230,6 +311,13 @@ impl Attempts<'_> {
                 let Some(leaders) = self.names.leaders_among(&among, now, state) else { return Ok(None) };
                 self.names.stop_watching(state);
                 self.leaders(&leaders, expectation, state)
+            }
+            Subject::Nodes(words) if expectation.expected == Expected::Current => {
+                let nodes = self.names.resolve(words, state);
+                let Some((is_current, what)) = self.look_at_progress(of, &nodes, now, state) else {
+                    return Ok(None);
+                };
+                Shown::of_state(Some(is_current != expectation.is_negated), what)
             }
             Subject::Nodes(words) if expectation.expected == Expected::Ready => {
                 let mut missing = self.names.resolve(words, state);
@@ -312,7 +400,7 @@ impl Attempts<'_> {
 }
 
 impl Shown {
-    fn of_state(is_met: Option<bool>, what: String) -> Shown {
+    pub fn of_state(is_met: Option<bool>, what: String) -> Shown {
         Shown { is_met, end: End::Success, is_signalled: false, what, events: Vec::new() }
     }
 }

@@ -22,7 +22,8 @@ pub struct Calls {
     sent: u64,
     /// The last value that was filled in. All are larger than those that the scenario names.
     last_value: i64,
-    has_load: bool,
+    /// Whether each call has a client of its own: beside a load, or while the nodes for clients change.
+    has_guests: bool,
     /// The line of each call, by the index of its invocation.
     pub lines: BTreeMap<usize, usize>,
 }
@@ -52,7 +53,7 @@ impl Calls {
             completed: BTreeMap::new(),
             sent: 0,
             last_value: values.fold(if scenario.has_load { FIRST_VALUE_BESIDE_LOAD } else { 0 }, i64::max),
-            has_load: scenario.has_load,
+            has_guests: scenario.has_load || scenario.changes_members(),
             lines: BTreeMap::new(),
         }
     }
@@ -71,7 +72,7 @@ impl Calls {
         state: &mut State<'_>,
     ) -> Option<CallNumber> {
         // A process stays with its node, because guarantees for sessions end at a change of the node.
-        let process = match self.has_load {
+        let process = match self.has_guests {
             true => state.clients.reserve_guest(call.shape())?,
             false => state.clients.free_at(node).find(|process| !self.open.contains_key(process))?,
         };
@@ -107,8 +108,7 @@ impl Calls {
     /// Returns the outcome of a call once, if it has one.
     pub fn take(&mut self, number: CallNumber, state: &mut State<'_>) -> Option<Completed> {
         let completed = self.completed.remove(&number)?;
-        // Beside a load, each call has a client of its own.
-        if self.has_load {
+        if self.has_guests {
             state.cluster.retire(completed.process);
         }
         Some(completed)

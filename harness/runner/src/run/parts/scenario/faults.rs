@@ -36,6 +36,8 @@ pub struct Faults {
     last: LastStep,
     /// When that step began.
     pub last_request: Option<Time>,
+    /// Why the last change of members is not complete, if it is not.
+    pub unfinished_change: Option<String>,
 }
 
 #[derive(Default)]
@@ -52,6 +54,8 @@ struct Origin {
     in_background: bool,
     /// Whether its fault may be skipped.
     is_optional: bool,
+    /// Whether it is a change of members that a later request may complete.
+    may_stay_open: bool,
 }
 
 /// Parts of the reasons for which the targets call a fault of links doubtful although it is in force.
@@ -62,6 +66,7 @@ fn failure(fault: &Fault, result: &Injection, origin: &Origin) -> Option<String>
     let name = fault.kind().name().to_owned();
     match result {
         Injection::Installed(_) => None,
+        Injection::Doubtful(_) if origin.may_stay_open => None,
         // There was nothing left to repair.
         Injection::Skipped(_) if fault.is_repair() || origin.is_optional => None,
         Injection::Skipped(why) => Some(format!("{name} was skipped: {why}")),
@@ -109,6 +114,7 @@ impl Faults {
             unanswered: Vec::new(),
             last: LastStep::default(),
             last_request: None,
+            unfinished_change: None,
         }
     }
 
@@ -142,6 +148,11 @@ impl Faults {
             }
             Step::Start(nodes) => steps.push(exact(Fault::Start { nodes: names.resolve(nodes, state) })),
             Step::Resume(nodes) => steps.push(exact(Fault::Resume { nodes: names.resolve(nodes, state) })),
+            Step::Members { joins, nodes, .. } => {
+                let nodes = names.resolve(nodes, state);
+                let (join, leave) = if *joins { (nodes, Vec::new()) } else { (Vec::new(), nodes) };
+                steps.push(exact(Fault::Members { join, leave }));
+            }
             _ => {}
         }
 
@@ -151,6 +162,7 @@ impl Faults {
             text: line.text.clone(),
             in_background: line.in_background,
             is_optional: line.is_optional,
+            may_stay_open: matches!(line.step, Step::Members { must_complete, .. } if must_complete || line.in_background),
         };
         self.last = LastStep::default();
         self.last_request = Some(now);
@@ -162,7 +174,7 @@ impl Faults {
                 if !self.unrepaired.remove(&kind) {
                     continue;
                 }
-            } else if !step.action.is_repair() {
+            } else if !step.action.is_repair() && !matches!(line.step, Step::Members { .. }) {
                 self.unrepaired.insert(kind);
             }
             self.origins.insert((kind, step.action.is_repair()), origin.clone());
@@ -195,6 +207,15 @@ impl Faults {
     /// Returns whether the last step is done only when the cluster has reported on it.
     pub fn needs_results(&self) -> bool {
         self.last.needs_results
+    }
+
+    /// Returns whether each fault that takes time has its result.
+    pub fn is_idle(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    pub fn is_changing_members(&self) -> bool {
+        self.open.iter().any(|fault| fault.kind() == FaultKind::Members)
     }
 
     /// Polls the last step.
@@ -234,6 +255,10 @@ impl Faults {
             if let Some(index) = faults.iter().position(|open| open == fault) {
                 faults.remove(index);
             }
+        }
+        if let Fault::Members { .. } = fault {
+            self.unfinished_change =
+                if let Injection::Doubtful(why) = result { Some(why.clone()) } else { None };
         }
         let origin = match self.unanswered.iter().position(|(unanswered, _)| unanswered == fault) {
             Some(index) => Some(self.unanswered.remove(index).1),

@@ -9,12 +9,15 @@
 mod attempts;
 mod calls;
 mod faults;
+mod life_cycle;
 mod limits;
 mod load;
 mod logs;
 mod names;
+mod operation;
 mod rereads;
 mod results;
+mod rounds;
 mod task;
 mod tasks;
 
@@ -61,8 +64,13 @@ pub struct ScenarioSteps<'r> {
     /// The index of the current step.
     index: usize,
     current: Current,
-    /// The index of the last step of each line, by its number.
+    /// The index of the last step of each line that has not been taken, by its number.
     last_indexes: BTreeMap<usize, usize>,
+    /// The blocks around the current step that have rounds, with the innermost last.
+    rounds: Vec<rounds::Rounds>,
+    /// Whether a step waits for the steps of an operation, and the last such operation.
+    counts_steps: bool,
+    operation: Option<operation::Operation>,
     tasks: Tasks<'r>,
     /// It exists if the steps make transactions, and the system may show a part of one.
     rereads: Option<Rereads>,
@@ -80,6 +88,8 @@ struct Current {
     began: Option<Time>,
     /// The end of a wait for a time.
     ends: Option<Time>,
+    /// Whether the cluster learns its routine during that wait.
+    is_learning: bool,
     has_requested_faults: bool,
     /// The number of its tasks that have begun.
     tasks: usize,
@@ -115,6 +125,8 @@ impl<'r> ScenarioSteps<'r> {
             results: BTreeMap::new(),
             driver: Driver::of(system),
             sessions: BTreeMap::new(),
+            hand_overs: BTreeMap::new(),
+            current: None,
         };
         let workloads = Rules::of_system(system).unwrap_or_default().workloads;
         let custom_reads = workloads.values().flat_map(|workload| workload.reads()).collect();
@@ -127,6 +139,9 @@ impl<'r> ScenarioSteps<'r> {
             index: 0,
             current: Current::default(),
             last_indexes,
+            rounds: Vec::new(),
+            counts_steps: scenario.counts_steps(),
+            operation: None,
             tasks: Tasks::new(attempts, custom_reads),
             rereads: needs_rereads.then(Rereads::default),
             faults: Faults::new(
@@ -191,13 +206,26 @@ impl<'r> ScenarioSteps<'r> {
                 return now;
             }
 
+            if self.current.began.is_none() {
+                self.begin_operation(now, state);
+            }
             let began = *self.current.began.get_or_insert(now);
             self.course.began.entry(line.number).or_insert(now);
             let patience = state.service.is_suspected.then_some(state.service.patience);
             let limit = Limits { patience, ..self.limits }.of(line).limit;
             // A wait for a time and a task end by themselves, so the limit does not apply.
-            let has_limit = !matches!(line.step, Step::Wait(Wait::Time { .. })) && !line.step.is_tried();
+            let has_limit = !line.step.is_tried()
+                && !matches!(
+                    line.step,
+                    Step::Wait(Wait::Time { .. } | Wait::Steps(_))
+                        | Step::Members { must_complete: true, .. }
+                );
             match self.poll(line, executor, now, state) {
+                Poll::Done if line.step == Step::EndRound => match self.end_round() {
+                    Ok(None) => self.end_step(line),
+                    Ok(Some(first)) => (self.index, self.current) = (first, Current::default()),
+                    Err(what) => return self.get_stuck(line, what),
+                },
                 Poll::Done => self.end_step(line),
                 Poll::Waiting(until, _) if !has_limit => return until,
                 Poll::Waiting(until, _) if now < began + limit => return until.min(now + POLL_INTERVAL),
@@ -225,6 +253,7 @@ impl<'r> ScenarioSteps<'r> {
 
     fn end_step(&mut self, line: &Line) {
         if self.last_indexes.get(&line.number) == Some(&self.index) {
+            self.last_indexes.remove(&line.number);
             self.course.taken += 1;
         }
         self.index += 1;
@@ -270,12 +299,21 @@ impl<'r> ScenarioSteps<'r> {
                 faults::change_start(line, &names.resolve(words, state), change, state)
                     .map_or_else(Poll::Stuck, |()| Poll::Done)
             }
-            Step::MayExit(words) => {
-                let nodes = names.resolve(words, state);
-                state.cluster.allow_exits(&nodes);
+            Step::Manner(words, manner) => {
+                for node in names.resolve(words, state) {
+                    state.cluster.set_manner(node, *manner);
+                }
                 Poll::Done
             }
-            Step::Wait(wait) => self.poll_wait(wait, executor, now, state),
+            Step::BeginRound(each) => {
+                self.begin_round(*each, state);
+                Poll::Done
+            }
+            Step::EndRound => Poll::Done,
+            Step::Members { must_complete: true, .. } if self.current.has_requested_faults => {
+                self.poll_change(line, self.limits.of(line).limit, now, state)
+            }
+            Step::Wait(wait) => self.poll_wait(line, wait, executor, now, state),
             _ if !self.current.has_requested_faults => {
                 self.current.has_requested_faults = true;
                 self.course.is_tested_after_faults = false;
@@ -294,7 +332,14 @@ impl<'r> ScenarioSteps<'r> {
         }
     }
 
-    fn poll_wait(&mut self, wait: &Wait, executor: &Executor, now: Time, state: &State<'_>) -> Poll {
+    fn poll_wait(
+        &mut self,
+        line: &Line,
+        wait: &Wait,
+        executor: &Executor,
+        now: Time,
+        state: &mut State<'_>,
+    ) -> Poll {
         let began = self.current.began.unwrap_or(now);
         self.current.has_new_call = false;
         match wait {
@@ -303,8 +348,10 @@ impl<'r> ScenarioSteps<'r> {
                 let ends = *self.current.ends.get_or_insert_with(|| {
                     now + self.rng.span(shortest.duration(failover), longest.duration(failover))
                 });
-                if now >= ends { Poll::Done } else { Poll::Waiting(ends, "") }
+                let next = self.learn_routine(began, ends, now, state);
+                if now >= ends { Poll::Done } else { Poll::Waiting(next, "") }
             }
+            Wait::Steps(wait) => self.poll_steps(line, wait, now, state),
             Wait::Answers if self.tasks.are_answered() && state.requests.calls.is_empty() => Poll::Done,
             Wait::Answers => Poll::Waiting(Time::NEVER, "a call or a command had no outcome"),
             Wait::Result(name) if self.tasks.has(name) => Poll::Waiting(Time::NEVER, "it had not ended"),
@@ -391,7 +438,7 @@ impl Part for ScenarioSteps<'_> {
         }
         state.requests.wake_up = match self.current.ends {
             // Most iterations of a run with load end here.
-            Some(ends) if now.0 < ends.0 && self.tasks.are_answered() => ends,
+            Some(ends) if now.0 < ends.0 && self.tasks.are_answered() && !self.counts_steps => ends,
             _ => self.advance(executor, now, state),
         };
     }

@@ -70,25 +70,38 @@ impl<'r> Names<'r> {
         rng: &mut Rng,
     ) -> Poll {
         let mut nodes = self.resolve_except(of, except, state);
+        if pick == Pick::Spare {
+            // A node that has a name may be about to join.
+            let mut spares = state.cluster.view().spares.into_iter();
+            nodes.extend(spares.find(|spare| self.given.values().all(|named| *named != [*spare])));
+            if nodes.is_empty() {
+                return Poll::Stuck("no spare node is left".to_owned());
+            }
+        }
         if nodes.is_empty() {
             return Poll::Stuck(format!("no node is left in a cluster of {}", state.cluster.nodes().len()));
         }
 
         match pick {
-            Pick::All => {}
+            Pick::All | Pick::Spare => {}
             Pick::One => nodes = rng.pick(&nodes).copied().into_iter().collect(),
             Pick::Leader => match self.leader_among(&nodes, now, state) {
                 Some(leader) => nodes = vec![leader],
                 None => return Poll::Waiting(now + LOOK_INTERVAL, "there was no such leader"),
             },
         }
+        self.set(name, nodes);
+        Poll::Done
+    }
+
+    /// Lets a name stand for these nodes.
+    pub fn set(&mut self, name: &str, nodes: Vec<NodeId>) {
         let single = if let [node] = nodes[..] { Some(node) } else { None };
         match self.order.iter_mut().find(|(known, _)| known == name) {
             Some((_, earlier)) => *earlier = earlier.filter(|earlier| Some(*earlier) == single),
             None => self.order.push((name.to_owned(), single)),
         }
         self.given.insert(name.to_owned(), nodes);
-        Poll::Done
     }
 
     /// Returns the leader among these nodes if there is exactly one. Call it again until there is.

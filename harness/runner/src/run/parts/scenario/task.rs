@@ -45,6 +45,8 @@ pub struct Task<'r> {
     node: Option<NodeId>,
     /// How often its line was taken.
     pub count: u64,
+    /// Whether its operation was interrupted on purpose. It then only awaits its open attempts.
+    pub is_interrupted: bool,
     /// Whether a custom operation is a read.
     is_custom_read: bool,
     began: Time,
@@ -77,6 +79,7 @@ impl<'r> Task<'r> {
             line,
             node,
             count,
+            is_interrupted: false,
             is_custom_read,
             began: now,
             open: Vec::new(),
@@ -95,7 +98,7 @@ impl<'r> Task<'r> {
 
     /// Returns whether the scenario is over only when this task is.
     pub fn is_awaited(&self) -> bool {
-        let expectation = self.line.expectation();
+        let expectation = self.line.expectation().filter(|_| !self.is_interrupted);
         expectation.is_some_and(|expected| {
             expected.strength != Strength::Implied && expected.expected != Expected::Any
         })
@@ -167,6 +170,9 @@ impl<'r> Task<'r> {
             }
         }
 
+        if self.is_interrupted && self.open.is_empty() {
+            return Ok(Ok(Outcome::Met(String::new())));
+        }
         let due = if self.open.is_empty() { self.due } else { self.overlap(times, state) };
         let has_command = matches!(self.open.first(), Some((Attempt::Command(..), _)));
         let lacking = if now < due || now >= deadline && self.has_begun() && self.met.is_none() {
@@ -229,6 +235,7 @@ impl<'r> Task<'r> {
             Step::Command { command, .. } if matches!(command.kind, CommandKind::Line(_)) => {
                 expectation.is_eventual
             }
+            Step::Command { command, .. } if command.operation(None).is_some() => false,
             Step::Command { .. } => self.line.is_eventual() && !self.line.in_background,
             _ => false,
         };
@@ -267,6 +274,13 @@ impl<'r> Task<'r> {
         let attempt = match (&self.line.step, node) {
             (Step::Call { call, .. }, Some(node)) => {
                 if !state.clients.nodes.contains(&node) {
+                    // A node that is still joining has no clients yet.
+                    if self.line.expectation().is_none() && self.line.in_background {
+                        return Ok(Begun::Look(Shown::of_state(None, "it served no clients".to_owned())));
+                    }
+                    if matches!(self.line.step.target(), Some(Target::Leader { .. })) {
+                        return Ok(Begun::Nothing("the leader served no clients".to_owned()));
+                    }
                     return Err(format!("{} serves no clients", attempts.names.described_node(node)));
                 }
                 let Some(number) =

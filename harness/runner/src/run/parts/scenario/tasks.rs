@@ -4,7 +4,7 @@ use super::attempts::Attempts;
 use super::task::{Outcome, Task, Times};
 use crate::check::scenario::{Course, Remark};
 use crate::run::engine::State;
-use crate::spec::scenario::{End, Expectation, Line, Scenario, Step, Subject, Target};
+use crate::spec::scenario::{End, Expectation, Line, QUORUM, Scenario, Step, Subject, Target};
 use history::{NodeId, Time};
 use std::collections::BTreeMap;
 
@@ -42,6 +42,18 @@ impl<'r> Tasks<'r> {
         self.running.is_empty() && self.attempts.calls.are_answered()
     }
 
+    /// Returns whether no task of the step with this index, or of a later one, runs.
+    pub fn are_done_since(&self, index: usize) -> bool {
+        self.running.iter().all(|(step, task)| *step < index || task.is_interrupted)
+    }
+
+    /// Notes that the operation in the background is interrupted. Only its `must` still counts.
+    pub fn interrupt(&mut self) {
+        for (_, task) in &mut self.running {
+            task.is_interrupted |= !task.line.expectation().is_some_and(Expectation::is_required);
+        }
+    }
+
     /// Returns whether a task with this name runs.
     pub fn has(&self, name: &str) -> bool {
         self.running.iter().any(|(_, task)| task.line.result.as_deref() == Some(name))
@@ -63,6 +75,12 @@ impl<'r> Tasks<'r> {
             }
             _ => vec![None],
         };
+        if *begun == 0 {
+            // These are of an earlier round, and no longer hold this step up.
+            for (step, _) in self.running.iter_mut().filter(|(step, _)| *step == index) {
+                *step = 0;
+            }
+        }
         let total = nodes.len() * line.step.times().max(1) as usize;
         let is_custom_read = matches!(&line.step, Step::Call { call, .. }
             if call.shape().as_own().is_some_and(|custom| self.custom_reads.contains(&custom.name)));
@@ -100,6 +118,7 @@ impl<'r> Tasks<'r> {
             let polled = task.poll(times_of(task.line), &mut self.attempts, now, state);
             self.counts.entry(task.line.number).and_modify(|count| *count = task.count.max(*count));
             match polled {
+                Ok(_) if task.is_interrupted => wake_up = None,
                 Ok(outcome) => {
                     self.note(task.line, outcome, course);
                     wake_up = None;
@@ -162,7 +181,15 @@ impl<'r> Tasks<'r> {
         self.attempts.sessions.clear();
     }
 
-    fn note(&mut self, line: &Line, outcome: Outcome, course: &mut Course) {
+    fn note(&mut self, line: &Line, mut outcome: Outcome, course: &mut Course) {
+        if let Outcome::Violated(remark) | Outcome::Missed(remark) | Outcome::Impossible(remark) =
+            &mut outcome
+            && !line.meaning.is_empty()
+        {
+            let names = &self.attempts.names;
+            let quorum = names.of_system(&names.get(QUORUM).unwrap_or_default());
+            remark.what = format!("{}: {}", line.meaning.replace("{quorum}", &quorum), remark.what);
+        }
         match outcome {
             Outcome::Met(what) => course.note_success(line, what),
             Outcome::Violated(remark) if !self.has_lost_premise => course.violated.push(remark),

@@ -8,6 +8,7 @@ use super::control::{self, Message};
 use crate::virtual_time::calls::transfer::Transfer;
 use crate::virtual_time::calls::{Call, Outcome, Step, require};
 use crate::virtual_time::network::{Envelope, Role, SocketId};
+use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::trace::channel::take_token;
 
 /// The offset of `msg_flags` in `msghdr`.
@@ -65,6 +66,14 @@ pub fn send(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
     }
     let [name, length] = transfer.name;
     let to = if name != 0 { Some(call.address_for(id, name, length)?) } else { None };
+    // The messages of a connected socket were counted before.
+    if let Some(to) = to
+        && call.shared.network.existing(id)?.peer.is_none()
+        && let Some(receiver) = call.shared.network.other_host(call.machine.host, to.ip())
+        && call.reaches_step(receiver, transfer)
+    {
+        return Ok(Step::Wait(Waiting::CrashPoint));
+    }
     let envelope = Envelope { to, ..control::read(call, transfer.control)? };
     let bytes = transfer.gather(call, 0)?;
     let datagram = call.shared.network.datagram(id, &envelope, bytes)?;

@@ -156,8 +156,8 @@ pub fn before_sending(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) ->
     let socket = network.get(id).ok_or(libc::EBADF)?;
     if let Some(peer) = socket.peer
         && call.waited.is_none()
-        && network.other_machine(socket).is_some()
-        && call.reaches(Access::Send, |_| Some(peer.to_string()))
+        && let Some(receiver) = network.other_machine(socket)
+        && (call.reaches_step(receiver, transfer) || call.reaches(Access::Send, |_| Some(peer.to_string())))
     {
         return Ok(Some(Step::Wait(Waiting::CrashPoint)));
     }

@@ -1,0 +1,105 @@
+//! The interruptions of an operation. A classic scenario with the line `wait steps` has an operation, and
+//! `join@7:crash` is that scenario with a crash at the seventh step in place of that line.
+
+use super::Source;
+use super::classics::{self, Classic, Family};
+use history::steps::MAX_STEPS;
+
+/// The line that an interruption replaces.
+const MARK: &str = "wait steps";
+/// Stands for the time in which the other nodes go on, which is longer than an election.
+const MEANWHILE: &str = "meanwhile";
+const MEANWHILE_WITH_LEADER: [&str; 3] = ["wait 3s", "all: write y &", "wait 1s"];
+const MEANWHILE_WITHOUT: [&str; 1] = ["wait 4s"];
+
+/// Each interruption with its steps. `actor` is about to make the step, and `old` is the leader or the
+/// coordinator.
+const ALL: [(&str, &[&str]); 12] = [
+    ("restart", &["kill:actor", "start actor &"]),
+    ("reboot", &["crash:actor", "start actor &"]),
+    ("crash", &["crash:actor", MEANWHILE]),
+    ("leader-crash", &["crash:old", MEANWHILE]),
+    ("all-crash", &["crash:all"]),
+    ("pause", &["pause:actor", MEANWHILE]),
+    ("slow-sync", &["disk:slow=3s:actor", MEANWHILE]),
+    ("cut", &["partition:isolate:actor", MEANWHILE]),
+    ("depose", &["partition:isolate:old", MEANWHILE]),
+    ("reset", &["connection:reset:actor"]),
+    ("snapshot", &["actor: snapshot -> any"]),
+    ("hand-over", &["heir = one except old", "old: hand over to heir -> any"]),
+];
+
+/// Returns the name of a scenario with an interruption.
+pub fn name(operation: &str, step: u32, interruption: &str) -> String {
+    format!("{operation}@{step}:{interruption}")
+}
+
+/// Returns the classic scenario of a name, whether or not that has an interruption.
+pub fn operation_of(name: &str) -> &str {
+    name.split_once('@').map_or(name, |(operation, _)| operation)
+}
+
+/// Returns the scenario with an interruption that has this name.
+pub fn find(name: &str) -> Option<Source> {
+    let (operation, rest) = name.split_once('@')?;
+    let (step, interruption) = rest.split_once(':')?;
+    let step: u32 = step.parse().ok().filter(|step| (1..=MAX_STEPS).contains(step))?;
+    let classic = classics::find(operation).filter(|classic| classic.has_operation())?;
+    let (_, steps) = ALL.iter().find(|(known, _)| *known == interruption)?;
+
+    let meanwhile =
+        if classic.family == Family::Commit { &MEANWHILE_WITHOUT[..] } else { &MEANWHILE_WITH_LEADER };
+    let steps =
+        steps.iter().flat_map(|step| if *step == MEANWHILE { meanwhile } else { std::slice::from_ref(step) });
+    let mut text = String::new();
+    for (index, line) in classic.text.lines().enumerate() {
+        match line.strip_suffix(MARK) {
+            _ if index == 0 => {
+                text += &format!("{line}; at step {step} comes the interruption `{interruption}`\n")
+            }
+            Some(indent) => {
+                text += &format!("{indent}actor = step {step}\n");
+                text.extend(steps.clone().map(|step| format!("{indent}{step}\n")));
+            }
+            None => text += &format!("{line}\n"),
+        }
+    }
+    Some(Source { file: name.into(), text })
+}
+
+impl Classic {
+    /// Returns whether it has an operation that can be interrupted.
+    pub fn has_operation(&self) -> bool {
+        self.text.lines().any(|line| line.trim() == MARK)
+    }
+
+    /// Returns the names of the interruptions that suit its operation.
+    pub(super) fn interruptions(&self) -> impl Iterator<Item = &'static str> {
+        // In an election, the old leader is cut off already.
+        let has_no_leader = self.name == "election";
+        let is_void = move |steps: &[&str]| has_no_leader && steps.iter().any(|step| step.contains("old"));
+        ALL.iter().filter(move |(_, steps)| self.has_operation() && !is_void(steps)).map(|(name, _)| *name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_interruption_of_each_operation_is_a_scenario() {
+        for classic in classics::ALL {
+            for interruption in classic.interruptions() {
+                let source = find(&name(classic.name, 7, interruption)).unwrap();
+                assert!(
+                    source.parse().is_ok() && source.text.contains("actor = step 7\n"),
+                    "{}",
+                    source.text
+                );
+            }
+        }
+        for wrong in ["join@0:crash", "join@151:crash", "join@1:flood", "figure-8@1:crash"] {
+            assert_eq!(find(wrong), None);
+        }
+    }
+}
