@@ -10,6 +10,7 @@ use cluster::HarnessError;
 use history::Rng;
 use runner::check::promises::{Promises, Standing};
 use runner::check::scenario::NOT_TESTED;
+use runner::report::count::counted;
 use runner::report::junit::{self, Case, Outcome, Suite};
 use runner::report::promises;
 use runner::spec::scenario::classics::{self, Classic};
@@ -30,9 +31,10 @@ pub const JUNIT_FILE: &str = "junit.xml";
 /// The number of seeds with which a scenario is tried until it comes about.
 pub(crate) const ATTEMPTS: u64 = 3;
 
-/// The number of interruptions that each operation gets.
+/// The number of interruptions that each operation gets, in the simulator and elsewhere.
 const SAMPLE_OF_PROTOCOL: usize = 10;
 const SAMPLE_OF_SERVER: usize = 2;
+const SAMPLE_IN_REAL_TIME: usize = 1;
 
 /// The classic scenarios of one test.
 pub struct Classics {
@@ -217,8 +219,12 @@ impl Classics {
             names.extend((1..=steps).map(|step| interruptions::name(classic.name, step, interruption)));
         }
         Rng::new(self.seed).split(classic.name).shuffle(&mut names);
-        let sample =
-            if matches!(system, SystemSpec::Protocol(_)) { SAMPLE_OF_PROTOCOL } else { SAMPLE_OF_SERVER };
+        let is_simulated = self.spec.on.name() == "sim";
+        let sample = match system {
+            _ if !is_simulated => SAMPLE_IN_REAL_TIME,
+            SystemSpec::Protocol(_) => SAMPLE_OF_PROTOCOL,
+            SystemSpec::Defined(_) => SAMPLE_OF_SERVER,
+        };
 
         let mut shown = 0;
         for name in names.iter().take(sample).take_while(|_| !stop.load(Ordering::Relaxed)) {
@@ -238,8 +244,12 @@ impl Classics {
                 });
             }
         }
-        let steps = runner::report::count::counted(steps, "step", "steps");
-        let reason = format!("also with {shown} of the {} interruptions at its {steps}", names.len());
+        let steps = counted(steps, "step", "steps");
+        let reason = if is_simulated {
+            format!("also with {shown} of the {} interruptions at its {steps}", names.len())
+        } else {
+            format!("also with {} at a random moment", counted(shown, "interruption", "interruptions"))
+        };
         Ok(ScenarioResult { reason: Some(reason), ..passed })
     }
 

@@ -1,7 +1,7 @@
 //! `tribunal doctor SYSTEM`: tries the definition of a system step by step.
 //!
 //! It deploys one cluster, and a single client executes sample operations of each workload. Then it tries a
-//! membership change and each custom fault, if the definition has any. Each step prints one line, and the
+//! membership change, the life cycle and each custom fault, if the definition has any. Each step prints one line, and the
 //! first step that fails ends the command. With `--on sim`, `simulator_check` takes over.
 
 use crate::cli::api::{self, workload_error};
@@ -40,7 +40,7 @@ const SWAPPED: Value = Value(2);
 /// The largest number of operations with which a workload of the definition is tried.
 const CUSTOM_OPERATIONS: u64 = 200;
 /// How long a membership change may take.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a custom fault may take. It is generous, because each step of the fault has its own limit.
 const CUSTOM_FAULT_TIMEOUT: Duration = Duration::from_secs(3600);
 
@@ -90,7 +90,7 @@ fn try_system(
     let nodes = backend.required_nodes(&system, args.nodes)?.or(args.nodes).unwrap_or(definition.nodes);
     setup::nodes_of_roles(&system, Some(nodes))?;
     setup::check_nodes(nodes)?;
-    let spares = if definition.members.is_some() { backend.spares(nodes)?.min(1) } else { 0 };
+    let spares = if definition.members.is_some() { backend.spares(nodes)?.min(2) } else { 0 };
 
     let directory =
         tempfile::tempdir().map_err(|error| HarnessError::new("create a temporary directory", error))?;
@@ -148,6 +148,7 @@ fn try_system(
     } else if definition.members.is_some() {
         list.leave_out("members", "not tried, because the target has no room for another node");
     }
+    super::life_cycle_check::try_all(cluster.as_mut(), definition, list)?;
     try_custom_faults(cluster.as_mut(), &system, list)?;
     cluster.stop()?;
     list.tick(CLUSTER);
@@ -416,7 +417,7 @@ fn try_custom_faults(
 }
 
 /// Injects a fault, which must be installed within `limit`, as the step `name`. `doing` completes "cannot …".
-fn try_fault(
+pub(super) fn try_fault(
     cluster: &mut dyn Cluster,
     name: &str,
     doing: &str,

@@ -6,7 +6,8 @@ use checkers::Verdict;
 use parking_lot::Mutex;
 use protocols::Bug;
 use runner::run::Test;
-use runner::spec::Setting;
+use runner::spec::scenario::variations;
+use runner::spec::{Setting, Target};
 use std::collections::BTreeMap;
 
 /// The number of seeds within which a bug must be found.
@@ -72,6 +73,11 @@ pub fn test_for_bug_in(bug: Bug, protocol: &'static str, seed: u64) -> Test {
     }
     match bug {
         Bug::LeaseReads => isolated_leaders_with_clock(test, Some("clock:drift=0.5:primaries")),
+        // No fault requests a hand-over.
+        Bug::HandOverNeverEnds => {
+            let test = Test::new(protocol).on(Target::sim()).seed(seed).bug(Some(bug));
+            test.with(|spec| spec.scenario = variations::find("hand-over"))
+        }
         Bug::LateReplyConfirmsRead => late_replies(test),
         Bug::AckClaimsWholeLog => short_terms(test),
         Bug::ChangeBeforeOwnCommit => concurrent_membership_changes(test),

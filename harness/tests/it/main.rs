@@ -39,6 +39,7 @@ mod inventory;
 mod json_output;
 mod kubernetes;
 mod library;
+mod life_cycle;
 mod liveness;
 mod local;
 mod log_damage;

@@ -135,7 +135,8 @@ fn soak_at_most_one_likely_mistake_in_ten_is_wrong() {
 /// with the release that is tested.
 #[track_caller]
 fn check_report(project: &Project, test: &str, programs: &str, code: i32) {
-    let path = format!("{}:{}", project.path(programs).display(), std::env::var("PATH").unwrap());
+    let path =
+        format!("{}:{}", project.path(programs).display(), std::env::var("PATH").expect("there is one"));
     for seed in 1..=5 {
         let mut command = project.command(&format!("test {test} --on sim --seed {seed}"));
         command.env("PATH", &path).result().assert_code(code);

@@ -76,6 +76,8 @@ pub struct Roster {
     joins: BTreeMap<NodeId, u32>,
     /// The nodes that were started to join, and that the system has not reported as members since.
     joining: BTreeSet<NodeId>,
+    /// The node whose addition was requested last.
+    added: Option<NodeId>,
     /// How nodes join and leave, where that is unusual.
     pub manners: BTreeSet<(NodeId, Manner)>,
 }
@@ -136,6 +138,14 @@ impl Roster {
     /// Returns whether the system reports this node as a voting member.
     pub fn is_reported_voter(&self, node: NodeId) -> bool {
         self.reported.voters.contains(&node)
+    }
+
+    /// Returns the node that must be started although the members cannot be read, and records its start. A
+    /// single member that has added a second one has no majority until that runs.
+    pub fn start_second_member(&mut self) -> Option<NodeId> {
+        let second = self.added.filter(|node| self.reported.voters.len() == 1 && !self.has_member(*node))?;
+        self.start(second);
+        Some(second)
     }
 
     fn start(&mut self, node: NodeId) {
@@ -219,6 +229,7 @@ impl MembershipController {
                 steps.push(MembershipStep::Start(node));
             }
             if !roster.is_reported_member(node) {
+                roster.added = Some(node);
                 steps.push(MembershipStep::Request(MembershipChange::Add(node)));
             }
         }

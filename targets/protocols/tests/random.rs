@@ -20,9 +20,14 @@ const KEY: Key = Key(0);
 
 /// Bugs that need faults which this test does not have. Clocks are exact here, so leases are safe, persisted
 /// records are durable even without a sync, no message is delayed for longer than an election takes, and few
-/// messages arrive twice.
-const NEED_OTHER_FAULTS: &[Bug] =
-    &[Bug::LeaseReads, Bug::NoSync, Bug::LateReplyConfirmsRead, Bug::VotesCountedTwice];
+/// messages arrive twice. Nobody requests a hand-over.
+const NEED_OTHER_FAULTS: &[Bug] = &[
+    Bug::LeaseReads,
+    Bug::NoSync,
+    Bug::LateReplyConfirmsRead,
+    Bug::VotesCountedTwice,
+    Bug::HandOverNeverEnds,
+];
 
 /// Bugs that need other calls than reads and writes of registers, or retries, or clients that notice whether
 /// a write has failed.

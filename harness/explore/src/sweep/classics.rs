@@ -27,8 +27,8 @@ use std::time::Instant;
 /// run costs as much as its load, of which a scenario has hardly any.
 const RUNS_PER_SIMULATED_TEST: usize = 6;
 const RUNS_PER_REAL_TEST: usize = 1;
-/// The further runs with interruptions for each test of a seed.
-const INTERRUPTIONS_PER_TEST: usize = 12;
+/// The further runs with interruptions for each of those.
+const INTERRUPTIONS_PER_RUN: usize = 2;
 /// The number of the first run with an interruption, which lies above those of all other runs.
 const FIRST_INTERRUPTION: usize = 1_000_000_000;
 /// The number of errors of the harness after which no further scenario runs.
@@ -45,6 +45,9 @@ pub struct SystemScenarios {
     /// The interruptions that apply to each of its operations.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub interruptions: BTreeMap<String, Vec<String>>,
+    /// Whether they come at the steps of the operations, and not at moments in real time.
+    #[serde(default)]
+    pub has_steps: bool,
 }
 
 /// A classic scenario of a sweep, and not one of its variations.
@@ -80,14 +83,13 @@ impl SweepPlan {
         if !applying.is_empty() {
             let classics = applying.iter().map(|classic| classic.name.to_owned()).collect();
             let mut interruptions = BTreeMap::new();
-            for classic in
-                applying.iter().filter(|classic| classic.has_operation() && spec.on.name() == "sim")
-            {
+            for classic in applying.iter().filter(|classic| classic.has_operation()) {
                 let names = classic.interruptions_for(spec, &system).into_iter().map(str::to_owned);
                 interruptions.insert(classic.name.to_owned(), names.collect());
             }
             let variations = variations::names(&applying);
-            self.scenarios.push(SystemScenarios { test, classics, variations, interruptions });
+            let has_steps = spec.on.name() == "sim";
+            self.scenarios.push(SystemScenarios { test, classics, variations, interruptions, has_steps });
         }
     }
 }
@@ -215,7 +217,7 @@ impl Queue {
     /// Makes the runs due that belong to this number of further tests of seeds.
     pub fn allow_for(&mut self, tests: usize) {
         self.due = self.due.saturating_add((tests * self.runs_per_test).saturating_mul(self.shards));
-        self.due_interruptions += tests * INTERRUPTIONS_PER_TEST;
+        self.due_interruptions += tests * self.runs_per_test * INTERRUPTIONS_PER_RUN;
     }
 
     /// Takes the next run that is due.

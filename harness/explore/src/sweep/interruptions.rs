@@ -12,6 +12,7 @@ use runner::check::promises::{Promises, Standing};
 use runner::report::count::counted;
 use runner::spec::scenario::interruptions::{name, operation_of};
 use runner::spec::{command, passwords};
+use runner::store::files;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -41,6 +42,12 @@ pub fn operation_test(test: &[String]) -> Vec<String> {
     words
 }
 
+/// Returns the system whose classic scenario a result is.
+fn system_of<'s>(systems: &'s [SystemScenarios], line: &TestLine) -> Option<&'s SystemScenarios> {
+    let scenario = line.classic.as_ref()?;
+    systems.iter().find(|system| passwords::hide(&system.combination(scenario)) == combination(&line.test))
+}
+
 /// Returns the runs that interrupt the operation of a result, if that has passed.
 fn runs_of(systems: &[SystemScenarios], line: &TestLine) -> Vec<Vec<String>> {
     let (Conclusion::Valid, Some(operation), Some(steps), Some(seed)) =
@@ -48,10 +55,7 @@ fn runs_of(systems: &[SystemScenarios], line: &TestLine) -> Vec<Vec<String>> {
     else {
         return Vec::new();
     };
-    let is_own = |system: &&SystemScenarios| {
-        passwords::hide(&system.combination(operation)) == combination(&line.test)
-    };
-    let Some(system) = systems.iter().find(is_own) else { return Vec::new() };
+    let Some(system) = system_of(systems, line) else { return Vec::new() };
 
     let mut runs = Vec::new();
     for interruption in system.interruptions.get(operation).into_iter().flatten() {
@@ -71,14 +75,12 @@ impl Interruptions {
         if systems.iter().all(|system| system.interruptions.is_empty()) {
             return queue;
         }
-        let beside =
-            directory.parent().and_then(|store| store.read_dir().ok()).into_iter().flatten().flatten();
-        let sweeps: BTreeSet<_> = beside
-            .filter(|entry| entry.file_name().to_string_lossy().starts_with("sweep-"))
-            .map(|entry| entry.path())
-            .collect();
-        for sweep in sweeps.iter().rev().filter(|sweep| *sweep != directory).take(REMEMBERED_SWEEPS) {
-            for line in results::read(sweep).unwrap_or_default() {
+        let store = directory.parent().unwrap_or(directory);
+        let mut sweeps = files::list(store, "").unwrap_or_default();
+        sweeps.retain(|name| name.to_string_lossy().starts_with("sweep-") && store.join(name) != directory);
+        sweeps.sort();
+        for sweep in sweeps.iter().rev().take(REMEMBERED_SWEEPS) {
+            for line in results::read(&store.join(sweep)).unwrap_or_default() {
                 if let Some(scenario) = line.classic {
                     *queue.tried.entry((line.subject.system, scenario)).or_default() += 1;
                 }
@@ -133,7 +135,7 @@ pub fn add_claims(systems: &[SystemScenarios], lines: &[TestLine], promises: &mu
             runs.iter().filter_map(|run| verdicts.get(&passwords::hide(run)[..]).copied()).collect();
         let passed = ended.iter().filter(|verdict| **verdict == Conclusion::Valid).count();
         let system = &line.subject.system;
-        if passed == runs.len() {
+        if passed == runs.len() && system_of(systems, line).is_some_and(|system| system.has_steps) {
             let kinds = counted(runs.len() / steps as usize, "interruption", "interruptions");
             let steps = match steps {
                 1 => "its only step".to_owned(),

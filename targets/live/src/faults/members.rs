@@ -12,7 +12,9 @@
 use super::{Injector, PendingResult, processes};
 use crate::cluster_state::ClusterState;
 use crate::node::{Node, TransitionKind};
-use cluster::{AdminRequest, BoxFuture, Manner, MembershipController, MembershipInterface, MembershipStep};
+use cluster::{
+    AdminRequest, BoxFuture, Manner, MembershipController, MembershipInterface, MembershipStep, Roster,
+};
 use history::{Evidence, Fault, Injection, MembershipChange, NodeId, Time, fact};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -97,6 +99,9 @@ impl ChangeInProgress {
     async fn complete(&mut self) -> Injection {
         loop {
             let is_known = self.read_members().await;
+            if !is_known && let Some(second) = self.cluster.members.roster(Roster::start_second_member) {
+                self.start(second).await;
+            }
             if !is_known && self.is_over() {
                 return self.explain(Injection::Doubtful("the members could not be read".to_owned()));
             }
@@ -104,8 +109,8 @@ impl ChangeInProgress {
                 let unfinished = self.cluster.members.roster(|roster| self.controller.superseded(roster));
                 return self.result().unwrap_or_else(|| self.explain(unfinished));
             }
+            self.restart_joining_nodes().await;
             if is_known {
-                self.restart_joining_nodes().await;
                 let learners = self.advance_learners().await;
                 for step in self.cluster.members.roster(|roster| self.controller.steps(roster)) {
                     match step {

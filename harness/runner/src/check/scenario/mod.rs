@@ -80,6 +80,9 @@ pub struct Course {
     /// The number of steps of its operation, if it has waited for the end of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation_steps: Option<u32>,
+    /// Whether these steps are ticks of a clock, because the target shows no others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_ticks: bool,
     pub has_load: bool,
     pub likely_mistake: Option<String>,
     /// The isolation level that the system documents for transactions on registers, if there is one.
@@ -227,7 +230,8 @@ fn report(course: &Course, has_anomaly: bool, history: &History) -> Report {
         summary.push_str(&format!(" ({})", names.join(", ")));
     }
     if let Some(steps) = course.operation_steps {
-        summary += &format!("{BEFORE_STEPS}{steps} sends, syncs and renames");
+        let unit = if course.has_ticks { "moments, 20 ms apart" } else { "sends, syncs and renames" };
+        summary += &format!("{BEFORE_STEPS}{steps} {unit}");
     }
     if let Some(first) = course.violated.first() {
         summary = format!("line {} is violated; {summary}", first.line);

@@ -9,7 +9,7 @@ use super::{Finding, FreshValues, Stall, Watch};
 use checkers::Verdict;
 use checkers::progress::{Class, Scope, Sensitivity, Subject, Suspect};
 use cluster::{Cluster, ClusterEvent, HarnessError};
-use history::{Call, Event, FailReason, FaultKind, NodeId, Outcome, ProcessId, Time};
+use history::{Call, Event, FailReason, FaultKind, Injection, NodeId, Outcome, ProcessId, Time};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -38,6 +38,8 @@ pub struct Inquiry<'r> {
     /// The client of each node whose last call was served. After a failure, a new client connects.
     clients: BTreeMap<NodeId, ProcessId>,
     exit: Option<String>,
+    /// The result of the change of members that it has requested last.
+    change: Option<Injection>,
 }
 
 /// Why an inquiry does not go on.
@@ -74,6 +76,7 @@ impl<'r> Inquiry<'r> {
             logs: None,
             clients: BTreeMap::new(),
             exit: None,
+            change: None,
         }
     }
 
@@ -123,6 +126,9 @@ impl<'r> Inquiry<'r> {
         let nodes = match &stall {
             Stall::NotReady(node) | Stall::Retrying(node, _) | Stall::Unread { node, .. } => vec![*node],
             Stall::Failing(suspect) => suspect.subject.nodes(&self.cluster.client_nodes()),
+            Stall::Unfinished(..) => {
+                self.cluster.primaries().into_iter().chain(self.nodes.clone()).take(1).collect()
+            }
             Stall::Unshown(_) => Vec::new(),
         };
         let calm = self.cluster.now().since(self.watch.monitor.calm_since());
@@ -139,6 +145,7 @@ impl<'r> Inquiry<'r> {
             self.await_nodes()?;
             self.await_subjects()?;
             self.await_end_of_retries()?;
+            self.finish_change()?;
         }
 
         // The calls of the history may suffice to show a stall of those that cannot be tried.
@@ -341,6 +348,25 @@ impl<'r> Inquiry<'r> {
         }
     }
 
+    /// Requests a change of members again that has not completed, until it does.
+    fn finish_change(&mut self) -> Result<(), Halt> {
+        let Some(change) = self.watch.unfinished_change() else { return Ok(()) };
+        let end = self.cluster.now() + self.watch.terms.least_wait();
+        loop {
+            self.cluster.inject(change.clone())?;
+            let latest = self.cluster.now() + self.watch.terms.patience;
+            while self.change.is_none() && self.cluster.now() < latest {
+                self.pause(PROMPT)?;
+            }
+            match self.change.take() {
+                Some(Injection::Doubtful(_)) if self.cluster.now() < end => {}
+                Some(Injection::Doubtful(why)) => return Err(Stall::Unfinished(Box::new(change), why).into()),
+                Some(_) => return Ok(()),
+                None => return Err(Halt::Aborted(format!("\"{change}\" has no result"))),
+            }
+        }
+    }
+
     /// Waits until no node repeats the failures with which its log ends.
     fn await_end_of_retries(&mut self) -> Result<(), Halt> {
         let Some(run) = self.logs else { return Ok(()) };
@@ -417,6 +443,9 @@ impl<'r> Inquiry<'r> {
                         Verdict::Unknown => return Err(Halt::Aborted(exit)),
                         Verdict::Invalid => self.exit = self.exit.take().or(Some(exit)),
                     }
+                }
+                Some(ClusterEvent::Injected { fault, result }) if fault.kind() == FaultKind::Members => {
+                    self.change = Some(result);
                 }
                 Some(ClusterEvent::Violated(violation)) => {
                     let why =

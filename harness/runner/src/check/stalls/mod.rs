@@ -141,6 +141,24 @@ impl Watch {
         }
     }
 
+    /// Returns the last change of members that has not completed, unless a later request has completed it.
+    fn unfinished_change(&self) -> Option<history::Fault> {
+        let mut completed = Vec::new();
+        for entry in self.faults.entries().iter().rev() {
+            match &entry.event {
+                Event::Injected { fault, .. } if fault.kind() != history::FaultKind::Members => {}
+                Event::Injected { fault, result } if matches!(**result, history::Injection::Doubtful(_)) => {
+                    if !completed.contains(&fault) {
+                        return Some((**fault).clone());
+                    }
+                }
+                Event::Injected { fault, .. } => completed.push(fault),
+                _ => {}
+            }
+        }
+        None
+    }
+
     /// Returns the report on the exits so far. It is valid if faults explain all of them.
     fn exits(&self) -> Report {
         UnexpectedExits.check(&self.faults, &Budget::default())
@@ -170,6 +188,8 @@ enum Stall {
     },
     /// The node reports the failures with these patterns again and again.
     Retrying(NodeId, Vec<String>),
+    /// The change of members does not complete, for this reason.
+    Unfinished(Box<history::Fault>, String),
     /// The inquiry has shown neither a stall nor that the system works, for this reason.
     Unshown(String),
 }

@@ -62,6 +62,7 @@ impl Finding {
         match &self.stall {
             Stall::NotReady(_) => "never ready again".to_owned(),
             Stall::Retrying(..) => ENDLESS_RETRIES.to_owned(),
+            Stall::Unfinished(..) => "a change of members never completes".to_owned(),
             Stall::Unshown(_) => NAME.to_owned(),
             Stall::Unread { .. } => "writes are never visible again".to_owned(),
             Stall::Failing(suspect) => match &suspect.subject.class {
@@ -93,6 +94,9 @@ impl Finding {
                 self.calm.as_secs(),
                 shortened(outcome, 300)
             ),
+            Stall::Unfinished(change, why) => {
+                format!("{when}, \"{change}\" was still requested in vain: {}", shortened(why, 400))
+            }
             Stall::Failing(suspect) => describe_failures(suspect),
             Stall::Unshown(why) => format!("it was not seen to work at the end: {}", shortened(why, 300)),
         }

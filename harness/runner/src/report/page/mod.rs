@@ -138,6 +138,8 @@ impl ReportPage {
         let measures = measured.map(|report| (&report.checker, &report.measures));
         let leaders = self.observations.leaders.iter().map(|(time, nodes)| json!([seconds(*time), nodes]));
         let terms = self.observations.terms.iter().map(|(time, node, term)| (seconds(*time), node.0, *term));
+        let indexes =
+            self.observations.indexes.iter().map(|(time, node, index)| (seconds(*time), node.0, *index));
         let clocks = self.clocks.iter().map(|row| (seconds(row.time), row.node.0, row.ahead_ns as f64 / 1e9));
 
         json!({
@@ -163,6 +165,7 @@ impl ReportPage {
             "leaders": leaders.collect::<Vec<_>>(),
             "leader": self.leader_name,
             "terms": terms.collect::<Vec<_>>(),
+            "indexes": indexes.collect::<Vec<_>>(),
             "clocks": clocks.collect::<Vec<_>>(),
             "logs": self.logs(history, window, &analysis.reports),
             "exact_logs": self.run.as_deref().is_some_and(node_logs::are_exact),

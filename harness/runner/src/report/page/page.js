@@ -177,6 +177,7 @@ function layout() {
   for (const kind of [...new Set(meta.faults.map((fault) => fault.kind))]) {
     tracks.push({ name: kind, height: 20, draw: drawFaults, faults: meta.faults.filter((fault) => fault.kind === kind) });
   }
+  if (meta.indexes.some(([, , index]) => index > 0)) tracks.push({ name: "log index", height: 56, draw: drawIndexes });
   if (meta.clocks.length) tracks.push({ name: "clock offset", height: 46, draw: drawClocks });
   if (rowsOfNodes) {
     tracks.push({ rows: meta.nodes.map((node) => `node ${nameOf(node)}`), height: NODE_ROW * rowsOfNodes + 4, draw: drawNodes });
@@ -346,6 +347,24 @@ function label(texts, from, to, middle, colour = colours.ink) {
   if (text) pen.fillText(text, left, middle);
 }
 
+const colourOfNode = (number) => [colours.ok, colours.marked, colours.leader, colours.message, colours.unknown][number % 5];
+
+/** Draws how far each node is in the log. Equal lines lie a pixel apart, so that all can be seen. */
+function drawIndexes(track) {
+  const most = meta.indexes.reduce((largest, [, , index]) => Math.max(largest, index), 1);
+  meta.nodes.forEach((node, number) => {
+    const own = meta.indexes.filter((reading) => reading[1] === node);
+    const points = own.flatMap(([time, , index], place) => {
+      const height = track.top + track.height - 2 - (number % 5) - (index / most) * (track.height - 8);
+      return [[x(time), height], [x(own[place + 1]?.[0] ?? meta.end), height]];
+    });
+    line(points, colourOfNode(number), number < 5 ? [] : [4, 2]);
+    pen.fillStyle = colourOfNode(number);
+    pen.fillText(nameOf(node), LEFT + 60 + 56 * number, track.top + 6);
+  });
+  scale(track, `${most}`, track.top + 6);
+}
+
 function drawClocks(track) {
   // As arguments of Math.max, the readings of an hour would exceed the stack.
   const most = meta.clocks.reduce((largest, [, , ahead]) => Math.max(largest, Math.abs(ahead)), 1e-3);
@@ -355,7 +374,7 @@ function drawClocks(track) {
   meta.nodes.forEach((node, number) => {
     const own = meta.clocks.filter((reading) => reading[1] === node);
     const points = own.map(([time, , ahead]) => [x(time), middle - (ahead / most) * (track.height / 2 - 4)]);
-    line(points, [colours.ok, colours.marked, colours.leader, colours.message, colours.unknown][number % 5], number < 5 ? [] : [4, 2]);
+    line(points, colourOfNode(number), number < 5 ? [] : [4, 2]);
   });
   scale(track, `± ${duration(Math.round(most * 1e6))}`, track.top + 6);
 }

@@ -44,12 +44,8 @@ impl Source {
         if !is_classic {
             return self;
         }
-        let mut fitted = self.with_life_cycle_of(system);
-        // Only where steps cannot be seen must a delay keep them apart.
-        if spec.on.name() == "sim" && fitted.text.contains("wait step ") {
-            fitted.text = fitted.text.replace("packets:delay=20ms:all\n", "\n");
-        }
-        fitted.with_promised_stops(spec, system)
+        let fitted = if spec.on.name() == "sim" { self.for_simulator(system) } else { self };
+        fitted.with_life_cycle_of(system).with_promised_stops(spec, system)
     }
 
     fn with_promised_stops(self, spec: &TestSpec, system: &SystemSpec) -> Source {
@@ -90,8 +86,12 @@ impl Classic {
 
     /// Returns the interruptions of its operation that apply to a test, and differ from each other there.
     pub fn interruptions_for(&self, spec: &TestSpec, system: &SystemSpec) -> Vec<&'static str> {
-        let has_connections =
-            matches!(system, SystemSpec::Defined(definition) if !definition.speaks_maelstrom());
+        // Real targets may lack the faults of connections and disks.
+        let is_simulated = spec.on.name() == "sim";
+        let has_connections = is_simulated
+            && matches!(system, SystemSpec::Defined(definition) if !definition.speaks_maelstrom());
+        // The steps of a Maelstrom node are only its messages.
+        let has_syncs = has_connections || is_simulated && matches!(system, SystemSpec::Protocol(_));
         let mut seen = BTreeSet::new();
         let applies = |interruption: &&str| {
             let Some(source) = interruptions::find(&interruptions::name(self.name, 1, interruption)) else {
@@ -100,6 +100,7 @@ impl Classic {
             let source = source.fitted_to(spec, system);
             let steps = source.text.split_once('\n').unwrap_or_default().1.to_owned();
             (has_connections || !steps.contains("connection:"))
+                && (has_syncs || !steps.contains("disk:"))
                 && self.check_source(&source, spec, system).is_ok()
                 && seen.insert(steps)
         };

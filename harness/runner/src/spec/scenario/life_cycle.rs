@@ -3,8 +3,9 @@
 use super::expectation::Strength;
 use super::line::{Results, parse_line};
 use super::nodes::parse_nodes;
-use super::{Each, Line, Step};
+use super::{Each, Line, Scenario, Step};
 use cluster::Manner;
+use history::CallKind;
 
 /// The name of the nodes in a round of `repeat for each quorum:`.
 pub const QUORUM: &str = "quorum";
@@ -24,18 +25,26 @@ const WITH_EACH_QUORUM: [(&str, &str); 3] = [
 const AFTER_QUORUMS: [(&str, &str); 2] =
     [("repair", ""), ("leader: write z must eventually be ok", "the connected cluster cannot write")];
 
-/// Returns the steps of a line that demands a whole cluster; `None` if it is another line.
-pub fn parse_whole(number: usize, text: &str) -> Option<Result<Vec<Line>, String>> {
+/// Returns steps with calls to sets in place of their calls to registers.
+pub fn with_sets(steps: &str) -> String {
+    steps.replace(": write ", ": add ").replace(": read ", ": elements ")
+}
+
+/// Returns the steps of a line that demands a whole cluster; `None` if it is another line. They call sets if
+/// the `earlier` steps do.
+pub fn parse_whole(number: usize, text: &str, earlier: &Scenario) -> Option<Result<Vec<Line>, String>> {
     let strength = match text.split_whitespace().collect::<Vec<_>>()[..] {
         ["cluster", "must", "be", "whole"] => Strength::Required,
         ["cluster", "->", "whole"] | ["cluster", "->", "be", "whole"] => Strength::Premise,
         _ => return None,
     };
+    let has_sets = earlier.call_kinds().contains(&CallKind::Add);
     let parts = |parts: &[(&str, &'static str)]| -> Result<Vec<Line>, String> {
         let mut lines = Vec::new();
         for (part, meaning) in parts {
             let part =
                 if strength == Strength::Premise { part.replace("must", "->") } else { (*part).to_owned() };
+            let part = if has_sets { with_sets(&part) } else { part };
             let parsed = parse_line(number, &part, &Results::new())?.into_iter();
             lines.extend(parsed.map(|line| Line { text: text.to_owned(), meaning, ..line }));
         }

@@ -3,7 +3,7 @@
 use super::calls::CallTemplate;
 use super::commands::{CommandKind, CommandTemplate};
 use super::expectation::{Expectation, Expected, Phrase, Strength};
-use super::life_cycle::{parse_change, parse_whole};
+use super::life_cycle::parse_change;
 use super::nodes::{Choice, parse_choice, parse_nodes};
 use super::text::{self, first_word, is_word};
 use super::waits::{parse_length, parse_step_wait, parse_wait};
@@ -69,9 +69,6 @@ struct Options {
 /// Parses a line. It has several steps if it restarts or wipes nodes.
 pub fn parse_line(number: usize, text: &str, results: &Results) -> Result<Vec<Line>, String> {
     text::check_closed(text)?;
-    if let Some(lines) = parse_whole(number, text) {
-        return lines;
-    }
     let in_background = text.ends_with('&');
     let rest = text.strip_suffix('&').unwrap_or(text).trim_end();
     let mut options = Options::default();

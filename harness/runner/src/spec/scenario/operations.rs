@@ -2,6 +2,8 @@
 
 use super::Source;
 use super::classics::Classic;
+use super::fit::has_guarantee;
+use super::life_cycle::with_sets;
 use super::template::plain;
 use history::typed::shell_word;
 use history::wording::joined;
@@ -10,6 +12,13 @@ use systems::life_cycle::{Action, LifeCycle};
 
 /// The most writes that a scenario makes at once, so that a node takes a snapshot by itself.
 const MAX_AT_ONCE: u32 = 50;
+
+/// The further steps that some classic scenarios have for a built-in protocol in the simulator. They make
+/// more calls than a server's clients could afford.
+const OF_PROTOCOLS: [(&str, &str); 2] = [
+    ("figure-8", include_str!("../../../../scenarios/protocols/figure-8.steps")),
+    ("new-leader-reads", include_str!("../../../../scenarios/protocols/new-leader-reads.steps")),
+];
 
 impl Classic {
     /// Checks that the system promises what only this scenario demands.
@@ -34,7 +43,21 @@ impl Classic {
 }
 
 impl Source {
-    /// Returns a classic scenario or a variation as it suits the life cycle of a system.
+    /// Returns a classic scenario or a variation as it suits the simulator.
+    pub(super) fn for_simulator(mut self, system: &SystemSpec) -> Source {
+        // Only where steps cannot be seen must a delay keep them apart.
+        if self.text.contains("wait step ") {
+            self.text = self.text.replace("packets:delay=20ms:all\n", "\n");
+        }
+        if let SystemSpec::Protocol(_) = system
+            && let Some((_, steps)) = OF_PROTOCOLS.iter().find(|(name, _)| self.file.as_os_str() == *name)
+        {
+            self.text += steps;
+        }
+        self
+    }
+
+    /// Returns a classic scenario or a variation as it suits the life cycle and the calls of a system.
     pub(super) fn with_life_cycle_of(mut self, system: &SystemSpec) -> Source {
         let SystemSpec::Defined(definition) = system else { return self };
         // A system with a leader may never replace it. Unless it is known to be a replicated log, a failure
@@ -51,6 +74,11 @@ impl Source {
             let settings =
                 joined(set.iter().map(|(name, value)| shell_word(&format!("{name}={}", plain(value)))), " ");
             self.text = self.text.lines().map(|line| with_writes(line, *writes, &settings) + "\n").collect();
+        }
+
+        let has_any = |workloads: [&str; 2]| workloads.iter().any(|name| has_guarantee(system, name));
+        if !has_any(["register", "atomic"]) && has_any(["set", "set-full"]) {
+            self.text = with_sets(&self.text);
         }
         self
     }

@@ -1,6 +1,7 @@
 //! The syntax of a whole scenario: its first lines, its blocks, and its limits.
 
 use super::expectation::Expectation;
+use super::life_cycle::parse_whole;
 use super::line::{Results, parse_line, parse_times, split_comment};
 use super::nodes::parse_nodes;
 use super::waits::LONGEST_TIME;
@@ -226,7 +227,8 @@ impl Parser {
             return Ok(());
         }
 
-        for line in parse_line(number, text, &self.results)? {
+        let lines = parse_whole(number, text, scenario);
+        for line in lines.unwrap_or_else(|| parse_line(number, text, &self.results))? {
             if awaits_round(&line) && self.blocks.iter().all(|block| block.each != Some(Each::Step)) {
                 return Err(
                     "give the step a number, or indent the line below `repeat for each step:`".to_owned()

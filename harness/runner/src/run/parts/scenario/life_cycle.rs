@@ -57,23 +57,25 @@ impl ScenarioSteps<'_> {
         ends
     }
 
-    /// Begins to count if the next step waits for the steps of the present one.
+    /// Begins to count if the next step waits for the steps of what the present one begins.
     pub(super) fn begin_operation(&mut self, now: Time, state: &mut State<'_>) {
-        if let Some(Line { step: Step::Wait(Wait::Steps(wait)), .. }) =
-            self.scenario.lines.get(self.index + 1)
+        if let Some([line, next]) = self.scenario.lines.get(self.index..self.index + 2)
+            && let Step::Wait(Wait::Steps(wait)) = &next.step
+            && (line.step.is_fault() || line.step.is_tried())
         {
-            let stop_at = match wait.until {
-                Until::End => None,
-                Until::Number(number) => Some(number),
-                Until::Round => self.rounds_of_steps().map(|rounds| rounds.number),
-            };
-            let of = if wait.of == [ALL] {
-                Vec::new()
-            } else {
-                self.tasks.attempts.names.resolve(&wait.of, state)
-            };
-            self.operation = Some(Operation::begin(of, stop_at, now, state));
+            self.operation = Some(self.count(wait, now, state));
         }
+    }
+
+    fn count(&mut self, wait: &StepWait, now: Time, state: &mut State<'_>) -> Operation {
+        let stop_at = match wait.until {
+            Until::End => None,
+            Until::Number(number) => Some(number),
+            Until::Round => self.rounds_of_steps().map(|rounds| rounds.number),
+        };
+        let of =
+            if wait.of == [ALL] { Vec::new() } else { self.tasks.attempts.names.resolve(&wait.of, state) };
+        Operation::begin(of, stop_at, now, state)
     }
 
     fn rounds_of_steps(&mut self) -> Option<&mut Rounds> {
@@ -91,12 +93,16 @@ impl ScenarioSteps<'_> {
             && state.requests.calls.is_empty()
             && self.faults.is_idle();
         let limit = self.limits.of(line).limit;
-        let Some(operation) = &mut self.operation else {
-            return Poll::Stuck("no line precedes it".to_owned());
-        };
+        let mut operation = self.operation.take().unwrap_or_else(|| self.count(wait, now, state));
+        // The length of a real operation varies, so a tick with a number comes also after the answers.
+        let has_ticks = operation.has_ticks();
+        let is_answered = is_answered && !(has_ticks && matches!(wait.until, Until::Number(_)));
         let reached = match operation.poll(is_answered, limit, now, state) {
             Ok(reached) => reached,
-            Err(poll) => return poll,
+            Err(poll) => {
+                self.operation = Some(operation);
+                return poll;
+            }
         };
 
         let is_found = matches!(reached, Reached::Step(_));
@@ -111,15 +117,16 @@ impl ScenarioSteps<'_> {
                     self.course.seen.insert(line.number, format!("{name} was about to {doing}"));
                 }
             }
-            Reached::End(Some(steps)) => {
+            Reached::End(steps) => {
                 if wait.until != Until::Round {
                     self.course.operation_steps = self.course.operation_steps.max(Some(steps));
                 }
-                self.course
-                    .seen
-                    .insert(line.number, format!("the operation had {}", counted(steps, "step", "steps")));
+                self.course.has_ticks = has_ticks;
+                if !has_ticks {
+                    let seen = format!("the operation had {}", counted(steps, "step", "steps"));
+                    self.course.seen.insert(line.number, seen);
+                }
             }
-            Reached::End(None) => {}
         }
 
         match (wait.until, self.rounds_of_steps()) {

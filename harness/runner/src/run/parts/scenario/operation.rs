@@ -14,6 +14,8 @@ const QUIET: Duration = Duration::from_secs(2);
 const AFTERMATH: Duration = Duration::from_secs(3);
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 const TICK: Duration = Duration::from_millis(20);
+/// The ticks after the answers that still belong to an operation, because other nodes finish later.
+const TICKS_AFTER_ANSWERS: u32 = 5;
 /// How long after its step a fault is sure to find the nodes still stopped.
 const LATEST_NOTICE: Duration = Duration::from_millis(10);
 
@@ -33,8 +35,8 @@ pub struct Operation {
 pub enum Reached {
     /// The node that has stopped at the step and what it was about to do, if that can be seen.
     Step(Option<(NodeId, String)>),
-    /// The operation is over. It had so many steps, if they can be seen.
-    End(Option<u32>),
+    /// The operation is over, after so many steps.
+    End(u32),
 }
 
 impl Operation {
@@ -42,6 +44,11 @@ impl Operation {
     pub fn begin(of: Vec<NodeId>, stop_at: Option<u32>, now: Time, state: &mut State<'_>) -> Operation {
         let is_counted = state.cluster.count_steps(Counting::Steps { of, stop_at });
         Operation { began: now, stop_at, is_counted, is_awaited: false, activity: (0, now), answered: None }
+    }
+
+    /// Returns whether ticks stand for its steps.
+    pub fn has_ticks(&self) -> bool {
+        !self.is_counted
     }
 
     /// Looks at the operation. `is_answered` is whether nothing that has begun it is still open, and `limit`
@@ -56,8 +63,9 @@ impl Operation {
         let is_late = now >= self.began + limit;
         if !self.is_counted {
             let due = self.stop_at.map_or(Time::NEVER, |step| self.began + TICK * step - TICK / 2);
+            let ticks = now.since(self.began).div_duration_f64(TICK) as u32 + TICKS_AFTER_ANSWERS;
             return match now >= due {
-                _ if is_answered || is_late => Ok(Reached::End(None)),
+                _ if is_answered || is_late => Ok(Reached::End(ticks.min(MAX_STEPS))),
                 true => Ok(Reached::Step(None)),
                 false => Err(Poll::Waiting(due.min(now + LOOK_INTERVAL), "")),
             };
@@ -79,7 +87,7 @@ impl Operation {
         let is_quiet = now >= self.activity.1 + QUIET || counted.steps == MAX_STEPS;
         if is_answered && (now >= *self.answered.get_or_insert(now) + AFTERMATH || is_quiet) || is_late {
             state.cluster.count_steps(Counting::Off);
-            return Ok(Reached::End(Some(counted.steps)));
+            return Ok(Reached::End(counted.steps));
         }
         Err(Poll::Waiting(now + LOOK_INTERVAL, ""))
     }
