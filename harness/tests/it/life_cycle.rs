@@ -57,7 +57,7 @@ fn each_classic_scenario_has_a_planted_bug_and_finds_that_of_a_protocol() {
     let mut names: BTreeSet<&str> =
         planted().iter().filter_map(|[name, ..]| name.split('@').next()).collect();
     // No protocol has these operations. `members.py` has their mistakes.
-    names.extend(["promotion", "come-back-empty"]);
+    names.extend(["promotion", "promotion-from-one", "come-back-empty"]);
     let listed = project.expect(0, "list scenarios").out;
     assert_eq!(
         listed.lines().filter_map(|line| line.split_whitespace().next()).collect::<BTreeSet<_>>(),
@@ -137,7 +137,8 @@ fn soak_the_protocols_pass_all_interruptions() {
 #[ignore = "real: needs ptrace, namespaces, Python and curl"]
 fn each_operation_of_a_definition_must_complete() {
     let project = members();
-    for (mistake, steps, said) in [
+    let test = "test members.toml --on sim --seed 1 --scenario a.scenario";
+    let mistakes = [
         (
             "never-promotes",
             "new = spare\njoin new as learner must complete, within 1s",
@@ -150,17 +151,32 @@ fn each_operation_of_a_definition_must_complete() {
             "n2 was at index 0, and the leader at 2",
         ),
         ("diverges", "n1: write y -> ok\nwait 1s", "state machine safety"),
-    ] {
-        project.write("a.scenario", &format!("n1: write x -> ok\nn2: snapshot\n{steps}\nn1: write x -> ok"));
-        let test = "test members.toml --on sim --seed 1 --scenario a.scenario";
-        project.expect(0, test);
+    ];
+    let scenario = |steps: &str| format!("n1: write x -> ok\nn2: snapshot\n{steps}\nn1: write x -> ok");
+    project.write("a.scenario", &scenario(&mistakes.map(|(_, steps, _)| steps).join("\n")));
+    project.expect(0, test);
+    for (mistake, steps, said) in mistakes {
+        project.write("a.scenario", &scenario(steps));
         project.run(&format!("{test} --set mistake={mistake}")).assert_out(1, &[said]);
     }
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces, Python and curl"]
-fn a_run_ends_by_repeating_a_join_that_has_not_completed() {
+#[ignore = "soak: waits for two changes of members that never complete"]
+fn soak_a_system_may_refuse_to_remove_its_leader() {
+    let project = members();
+    let test = "test members.toml --on sim --seed 1 --scenario a.scenario --set mistake=keeps-leader";
+    project.write("a.scenario", "n1: write x -> ok\nremove n1 must complete");
+    project.run(test).assert_out(2, &["because the node still leads"]);
+
+    // The cluster returns to its size without the removal of its leader.
+    project.write("a.scenario", "new = spare\njoin new\nleader: hand over to new\nn1: write x -> ok");
+    project.expect(0, test);
+}
+
+#[test]
+#[ignore = "soak: requests a join for more than a virtual minute"]
+fn soak_a_run_ends_by_repeating_a_join_that_has_not_completed() {
     let project = members();
     project.write("plan.json", r#"[["1s", "members:grow"], ["3s", "members:grow"]]"#);
     let test = "test members.toml --on sim --seed 1 --rate 10 --time-limit 6s --plan plan.json";

@@ -80,6 +80,9 @@ pub struct Roster {
     added: Option<NodeId>,
     /// How nodes join and leave, where that is unusual.
     pub manners: BTreeSet<(NodeId, Manner)>,
+    /// The nodes that report to lead, if an administrator changes the members. Some systems refuse to remove
+    /// their leader.
+    pub leaders: Vec<NodeId>,
 }
 
 impl Roster {
@@ -174,6 +177,10 @@ impl MembershipController {
     /// leaders.
     const ADMINISTRATION_TIMEOUT: Duration = Duration::from_secs(15);
 
+    /// What the result of an unfinished change says if that is no anomaly.
+    pub const LEADER_STAYS: &str =
+        ", because the node still leads; if a leader cannot be removed, let `remove` make it step down first";
+
     /// Creates the controller for `fault`, starting at `now`, in a cluster that had `size` nodes initially;
     /// `None` if `fault` does not concern the membership.
     pub fn new(fault: &Fault, size: usize, now: Time) -> Option<MembershipController> {
@@ -258,7 +265,8 @@ impl MembershipController {
             roster.members.iter().copied().filter(|node| !roster.is_reported_member(*node)).collect();
         if join.len() > self.size {
             join.sort_unstable();
-            leave.extend(join.pop());
+            let last_follower = join.iter().rposition(|node| !roster.leaders.contains(node));
+            leave.extend(last_follower.map(|at| join.remove(at)));
         } else if join.len() < self.size {
             // A node that was started already is preferred to a spare. One that was removed must be started
             // anew, except a reference node.
@@ -295,8 +303,11 @@ impl MembershipController {
     }
 
     fn unfinished(&self, roster: &Roster, when: &str) -> Injection {
+        let leader_stays = matches!(&self.goal, Goal::Change { leave, .. }
+            if leave.iter().any(|node| roster.leaders.contains(node) && roster.is_reported_member(*node)));
+        let excuse = if leader_stays { Self::LEADER_STAYS } else { "" };
         Injection::Doubtful(format!(
-            "the system did not complete the change {when}; it reports: {}",
+            "the system did not complete the change {when}{excuse}; it reports: {}",
             roster.reported
         ))
     }

@@ -99,6 +99,8 @@ pub struct StatusRules {
     /// The last value of each growing field in the present process of each node.
     last: BTreeMap<(NodeId, &'static str), u64>,
     leaders: BTreeMap<u64, NodeId>,
+    /// The latest term that had a leader when the previous process of each node ended.
+    terms_before: BTreeMap<NodeId, u64>,
     /// The first report of a digest or of the members, for each applied index.
     states: BTreeMap<(u64, &'static str), (NodeId, String)>,
 }
@@ -113,11 +115,13 @@ impl StatusRules {
     /// not be durable, nor a term on which the node has not acted.
     pub fn end_process(&mut self, node: NodeId) {
         self.last.retain(|(of, _), _| *of != node);
+        self.terms_before.extend(self.leaders.keys().next_back().map(|term| (node, *term)));
     }
 
     /// Forgets the leaders and states so far, because a node has lost its data on purpose.
     pub fn forget(&mut self) {
         self.leaders.clear();
+        self.terms_before.clear();
         self.states.clear();
     }
 
@@ -148,6 +152,16 @@ impl StatusRules {
                     story,
                 ));
             }
+        }
+
+        // A majority has stored each term that had a leader, so no later election can be for an earlier one.
+        if let (Some(true), Some(term), true) = (numbers.leader, numbers.term, is_on("term"))
+            && let Some(before) = self.terms_before.get(&node).filter(|before| **before > term)
+            && self.leaders.get(&term) != Some(&node)
+        {
+            let node = name(node);
+            let story = format!("term {before} had a leader, and after a restart {node} won term {term}");
+            return Err(violation("monotonic status", "is not forgotten in a restart", "term", story));
         }
 
         if let (Some(true), Some(term), true) = (numbers.leader, numbers.term, is_on("leader")) {
@@ -221,6 +235,7 @@ mod tests {
             ("term", "monotonic status", json!([[1, {"term": "0x10"}], [1, {"term": 15}]])),
             ("commit", "monotonic status", json!([[1, {"commit": 2}], [1, {}], [1, {"commit": "1"}]])),
             ("applied", "monotonic status", json!([[1, {"applied": 2}], [1, {"applied": 1}]])),
+            ("term", "monotonic status", json!([[1, leads], [2, null], [2, {"leader": true, "term": 1}]])),
             ("leader", "election safety", json!([[1, leads], [1, null], [2, leads]])),
             (
                 "digest",
@@ -239,12 +254,14 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_may_lose_the_commit_index_and_members_have_no_order() {
+    fn a_restart_may_lose_the_commit_index_or_resume_an_old_term_and_members_have_no_order() {
         let reports = json!([
+            [1, {"leader": true, "term": 1}],
+            [2, {"leader": true, "term": 2}],
             [1, {"commit": 5, "applied": 5, "members": [1, 2]}],
             [2, {"commit": 3, "applied": 3, "members": [1]}],
             [1, null],
-            [1, {"commit": 0}],
+            [1, {"commit": 0, "leader": true, "term": 1}],
             [2, {"commit": 5, "applied": 5, "members": [2, 1]}],
         ]);
         assert_eq!(violated("", reports), None);

@@ -1,8 +1,8 @@
 //! The interruptions that a sweep tries. Once the classic scenario of an operation has passed and counted its
 //! steps, each interruption is due at each of them, with the same seed.
 //!
-//! They run in a shuffled order, so that a short sweep gets a sample of all operations. Those that earlier
-//! sweeps in the same store have tried come last.
+//! Each pair of an operation and an interruption gets one random step before any gets a second, so that a
+//! short sweep has a sample of all. Those that earlier sweeps in the same store have tried come last.
 
 use super::classics::SystemScenarios;
 use super::results::{self, TestLine, combination};
@@ -27,8 +27,9 @@ pub struct Interruptions {
     tried: BTreeMap<(String, String), usize>,
     /// The number of seeds with which each operation has passed, by its test.
     rounds: BTreeMap<Vec<String>, usize>,
-    /// The arguments of the runs, by their round, their earlier tries and a random number.
-    due: BTreeMap<(usize, usize, u64), Vec<String>>,
+    /// The arguments of the runs, by their round, their earlier tries, their turn within their pair, and a
+    /// random number.
+    due: BTreeMap<(usize, usize, usize, u64), Vec<String>>,
 }
 
 /// Returns the arguments of a test without its seed, and without the interruption of its scenario.
@@ -97,11 +98,17 @@ impl Interruptions {
         }
         let round = self.rounds.entry(combination(&line.test).to_vec()).or_default();
         *round += 1;
-        for words in runs {
+        let rng = Rng::new(line.subject.seed.unwrap_or_default());
+        let shuffled: BTreeMap<u64, Vec<String>> =
+            runs.into_iter().map(|words| (rng.split(&words.join(" ")).bits(), words)).collect();
+        let mut turns: BTreeMap<(String, usize), usize> = BTreeMap::new();
+        for (place, words) in shuffled {
             let scenario = command::value_of(&words, "--scenario").unwrap_or_default().to_owned();
-            let place = Rng::new(line.subject.seed.unwrap_or_default()).split(&words.join(" ")).bits();
+            let interruption = scenario.rsplit(':').next().unwrap_or_default().to_owned();
             let tried = self.tried.get(&(line.subject.system.clone(), scenario)).copied().unwrap_or(0);
-            self.due.insert((*round, tried, place), words);
+            let turn = turns.entry((interruption, tried)).or_default();
+            *turn += 1;
+            self.due.insert((*round, tried, *turn, place), words);
         }
     }
 

@@ -32,6 +32,8 @@ def status():
 def change(verb, node):
     if verb == "add" and mistake == "refuses-n5" and node == "n5":
         return 409, "in progress"
+    if verb == "remove" and mistake == "keeps-leader" and node == state["leader"]:
+        return 409, "it leads"
     if verb == "promote" and (node not in learners or mistake == "never-promotes"):
         return 409, "no learner"
     if verb == "hand-over" and mistake != "keeps-lead":

@@ -79,7 +79,9 @@ def moved_by(function, *arguments):
     moved = {}
     for name, descriptor in WATCHED.items():
         for letter, moment in times_of(descriptor).items():
-            if moment != before[name][letter]:
+            # Other programs on the machine may list a temporary directory at any time.
+            is_foreign = (name, letter) == (".", "a") and function is not os.listdir
+            if moment != before[name][letter] and not is_foreign:
                 is_of_call = begin - LAG * 1e9 <= moment <= end + 1_000_000
                 moved[name] = moved.get(name, "") + (letter if is_of_call else f"{letter}={moment // 10**9} ")
     return result, moved

@@ -26,6 +26,8 @@ use tokio::time::{Instant, sleep, timeout};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How often it is checked if the harness has to read the members itself.
 const READ_INTERVAL: Duration = Duration::from_millis(100);
+/// That time grows to this one while a change lasts, because each read may start a program.
+const LONGEST_READ_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a reference node may take to accept a request for a change.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long a command, or the administrative interface of a system, may take.
@@ -97,8 +99,13 @@ struct ChangeInProgress {
 impl ChangeInProgress {
     /// Takes the controller's steps until the change has a result, or a later change begins.
     async fn complete(&mut self) -> Injection {
+        let mut pause = READ_INTERVAL;
         loop {
             let is_known = self.read_members().await;
+            if self.reads_members() {
+                let leaders = self.cluster.primaries();
+                self.cluster.members.roster(|roster| roster.leaders = leaders);
+            }
             if !is_known && let Some(second) = self.cluster.members.roster(Roster::start_second_member) {
                 self.start(second).await;
             }
@@ -126,7 +133,8 @@ impl ChangeInProgress {
                     return result;
                 }
             }
-            sleep(if self.reads_members() { READ_INTERVAL } else { POLL_INTERVAL }).await;
+            sleep(if self.reads_members() { pause } else { POLL_INTERVAL }).await;
+            pause = (pause + pause / 8).min(LONGEST_READ_INTERVAL);
         }
     }
 

@@ -359,6 +359,11 @@ impl<'r> Inquiry<'r> {
                 self.pause(PROMPT)?;
             }
             match self.change.take() {
+                Some(Injection::Doubtful(why))
+                    if why.contains(cluster::MembershipController::LEADER_STAYS) =>
+                {
+                    return Ok(());
+                }
                 Some(Injection::Doubtful(_)) if self.cluster.now() < end => {}
                 Some(Injection::Doubtful(why)) => return Err(Stall::Unfinished(Box::new(change), why).into()),
                 Some(_) => return Ok(()),

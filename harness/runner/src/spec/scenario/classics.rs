@@ -55,8 +55,8 @@ pub const ALL: &[Classic] = classics! {
     LifeCycle in "life-cycle":
         "election" "write" "catch-up" "old-leader-returns" "snapshot" "catch-up-by-snapshot"
         "old-leader-gets-snapshot" "join" "promotion" "join-by-snapshot" "snapshot-with-members"
-        "remove-follower" "remove-leader" "removed-node-runs-on" "shrink-to-one" "grow-from-one" "hand-over"
-        "hand-over-to-lagging" "come-back-empty" "majority-writes";
+        "remove-follower" "remove-leader" "removed-node-runs-on" "shrink-to-one" "grow-from-one"
+        "promotion-from-one" "hand-over" "hand-over-to-lagging" "come-back-empty" "majority-writes";
 };
 
 pub fn find(name: &str) -> Option<&'static Classic> {

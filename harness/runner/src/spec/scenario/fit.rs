@@ -24,9 +24,10 @@ impl Scenario {
         })
     }
 
-    /// Returns how many calls can be open at one node at most: those in the background, and one more.
+    /// Returns how many calls can be open at one node at most: those in the background, and one more. A call
+    /// that must succeed in time is also tried beside an attempt that hangs.
     pub fn open_calls(&self) -> u32 {
-        let mut open = 1;
+        let mut open = 1 + u32::from(self.calls().any(|(line, _)| line.is_eventual()));
         for (line, _) in self.calls().filter(|(line, _)| line.in_background) {
             open += line.step.times();
         }

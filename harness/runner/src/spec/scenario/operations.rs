@@ -30,7 +30,7 @@ impl Classic {
             SystemSpec::Protocol(_) => LifeCycle::default(),
         };
         let key = match self.name {
-            "promotion" if matches!(system, SystemSpec::Protocol(_)) => {
+            "promotion" | "promotion-from-one" if matches!(system, SystemSpec::Protocol(_)) => {
                 return Err(format!("each node that joins {} begins as a learner", system.name()));
             }
             "come-back-empty" if !promised.rejoins_empty => "rejoins_empty",

@@ -9,6 +9,7 @@ use crate::check::scenario::Remark;
 use crate::report::count::counted;
 use crate::run::engine::State;
 use crate::spec::scenario::{ALL, Each, Line, QUORUM, Step, StepWait, Until, Wait};
+use cluster::MembershipController;
 use history::steps::Counting;
 use history::{NodeId, Time};
 use std::time::Duration;
@@ -160,6 +161,9 @@ impl ScenarioSteps<'_> {
             return Poll::Waiting(Time::NEVER, "");
         }
         let Some(why) = self.faults.unfinished_change.take() else { return Poll::Done };
+        if why.contains(MembershipController::LEADER_STAYS) {
+            return Poll::Stuck(why);
+        }
         let waited = now.since(self.current.began.unwrap_or(now));
         if waited < limit {
             self.current.has_requested_faults = false;

@@ -52,6 +52,9 @@ pub struct Task<'r> {
     began: Time,
     /// The attempts without a result, each with its node.
     open: Vec<(Attempt, Option<NodeId>)>,
+    /// Whether no node led when the last attempt was due, and how often it has tried a node all the same.
+    lacks_leader: bool,
+    guesses: usize,
     /// When the last attempt began.
     attempted: Option<Time>,
     /// When the next attempt is due.
@@ -83,6 +86,8 @@ impl<'r> Task<'r> {
             is_custom_read,
             began: now,
             open: Vec::new(),
+            lacks_leader: false,
+            guesses: 0,
             attempted: None,
             due: now,
             missed: None,
@@ -202,7 +207,10 @@ impl<'r> Task<'r> {
             Some(missed) if matches!(self.line.step, Step::Condition { .. }) => {
                 self.give_up(missed, &format!(" after {limit:.1?}"))
             }
-            Some(missed) => self.give_up(missed, &format!(", and no attempt did better within {limit:.1?}")),
+            Some(missed) => {
+                let leader = if self.lacks_leader { "; no node reported to lead" } else { "" };
+                self.give_up(missed, &format!(", and no attempt did better within {limit:.1?}{leader}"))
+            }
             None => self.without_attempt(&lacking.unwrap_or_default(), limit, attempts, state),
         }))
     }
@@ -242,9 +250,18 @@ impl<'r> Task<'r> {
         let may_overlap =
             is_repeatable && self.demands_result() && self.met.is_none() && expectation.needs_success();
         match self.attempted {
+            Some(attempted) if may_overlap && matches!(self.line.step, Step::Call { .. }) => {
+                attempted + self.further_timeout(attempted, state)
+            }
             Some(attempted) if may_overlap => attempted + state.config.timeout.max(times.limit / 5),
             _ => Time::NEVER,
         }
+    }
+
+    /// Returns the timeout of a call that begins beside an open one. It must free its client for the next
+    /// attempt, because a node has few clients.
+    fn further_timeout(&self, begin: Time, state: &State<'_>) -> Duration {
+        state.config.timeout.max(begin.since(self.began) / 4)
     }
 
     /// Begins an attempt, or looks at the subject of a condition.
@@ -260,6 +277,12 @@ impl<'r> Task<'r> {
             Some(Target::Leader { of, except }) => {
                 let among = attempts.names.resolve_except(of, except, state);
                 node = attempts.names.leader_among(&among, now, state);
+                self.lacks_leader = node.is_none();
+                // A whole cluster must write, but its status page may hang. So the nodes are tried in turn.
+                if node.is_none() && !self.line.meaning.is_empty() && now >= self.began + times.limit / 4 {
+                    node = among.iter().copied().cycle().nth(self.guesses);
+                    self.guesses += 1;
+                }
                 if node.is_none() {
                     return Ok(Begun::Nothing(NO_LEADER.to_owned()));
                 }
@@ -323,7 +346,8 @@ impl<'r> Task<'r> {
             None if self.line.is_eventual() => times.limit,
             None => return usual + self.line.patience,
         };
-        limit.saturating_sub(now.since(self.began)).max(RETRY_PAUSE)
+        let left = limit.saturating_sub(now.since(self.began)).max(RETRY_PAUSE);
+        if self.open.is_empty() { left } else { left.min(self.further_timeout(now, state)) }
     }
 
     /// Decides what follows from a result. Returns `None` if the task goes on.

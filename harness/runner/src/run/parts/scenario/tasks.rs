@@ -192,7 +192,14 @@ impl<'r> Tasks<'r> {
         }
         match outcome {
             Outcome::Met(what) => course.note_success(line, what),
-            Outcome::Violated(remark) if !self.has_lost_premise => course.violated.push(remark),
+            Outcome::Violated(remark) if !self.has_lost_premise => {
+                // Each further part of `cluster must be whole` would only wait for its own limit.
+                if !line.meaning.is_empty() {
+                    let what = "the later steps need a whole cluster".to_owned();
+                    course.stuck.get_or_insert(Remark { what, events: Vec::new(), ..remark.clone() });
+                }
+                course.violated.push(remark);
+            }
             Outcome::Violated(_) | Outcome::Missed(_) if line.is_optional || self.has_lost_premise => {
                 self.has_lost_premise |= match &line.step {
                     Step::Call { call, .. } => !call.shape().is_read(),
