@@ -1,8 +1,8 @@
 //! `tribunal doctor SYSTEM`: tries the definition of a system step by step.
 //!
 //! It deploys one cluster, and a single client executes sample operations of each workload. Then it tries a
-//! membership change, the life cycle and each custom fault, if the definition has any. Each step prints one line, and the
-//! first step that fails ends the command. With `--on sim`, `simulator_check` takes over.
+//! membership change, the life cycle and each custom fault, if the definition has any. Each step prints one
+//! line, and the first step that fails ends the command. With `--on sim`, `simulator_check` takes over.
 
 use crate::cli::api::{self, workload_error};
 use crate::cli::args::{DoctorArgs, TargetName};

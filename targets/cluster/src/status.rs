@@ -141,7 +141,8 @@ impl StatusRules {
             ("commit", "commit index", numbers.commit),
             ("applied", "applied index", numbers.applied),
         ] {
-            if let Some(value) = value.filter(|_| is_on(field))
+            if let Some(value) = value
+                && is_on(field)
                 && let Some(before) = self.last.insert((node, field), value).filter(|before| *before > value)
             {
                 let story = format!("{} reported the {words} {before}, and then {value}", name(node));

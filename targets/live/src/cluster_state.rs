@@ -137,8 +137,8 @@ impl ClusterState {
         })
     }
 
-    /// Starts every node except the spares and those that begin stopped. Waits until all of them serve clients and, in a system with
-    /// leaders, one is elected.
+    /// Starts every node except the spares and those that begin stopped. Waits until all of them serve
+    /// clients and, in a system with leaders, one is elected.
     ///
     /// # Errors
     /// If one of them fails, with the end of its log.

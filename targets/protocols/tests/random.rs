@@ -20,7 +20,7 @@ const KEY: Key = Key(0);
 
 /// Bugs that need faults which this test does not have. Clocks are exact here, so leases are safe, persisted
 /// records are durable even without a sync, no message is delayed for longer than an election takes, and few
-/// messages arrive twice. Nobody requests a hand-over.
+/// messages arrive twice. No hand-over is requested.
 const NEED_OTHER_FAULTS: &[Bug] = &[
     Bug::LeaseReads,
     Bug::NoSync,

@@ -262,7 +262,7 @@ impl<P: Protocol> Simulation<P> {
     fn administer(&mut self, node: NodeId, request: AdminRequest) -> Ending {
         let now = self.now;
         let machine = &mut self.machines[usize::from(node.0 - 1)];
-        let Some(core) = machine.core.as_mut().filter(|_| machine.paused.is_none()) else {
+        let (Some(core), None) = (&mut machine.core, &machine.paused) else {
             return Ending::Unreachable("the node does not run".to_owned());
         };
         let is_accepted = match request {

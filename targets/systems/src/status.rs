@@ -146,7 +146,10 @@ impl Mapping {
         let names = minijinja::Value::from(Serde(self.names(text)?));
         let mut numbers = Numbers::default();
         for (field, expression) in &self.fields {
-            let value = self.environment.compile_expression(expression).and_then(|it| it.eval(names.clone()));
+            let value = self
+                .environment
+                .compile_expression(expression)
+                .and_then(|compiled| compiled.eval(names.clone()));
             let value = value.ok().filter(|value| !value.is_undefined());
             let value = value.ok_or_else(|| format!("it has no `{expression}` for `{field}`"))?;
             if !value.is_none() {

@@ -30,8 +30,8 @@ impl Raft {
     /// Ends a transfer, because this node no longer leads.
     pub(super) fn end_hand_over(&mut self) {
         // Planted bug hand-over-never-ends: only its timer is stopped.
-        let stays = self.successor.filter(|_| self.has(Bug::HandOverNeverEnds));
-        self.successor = stays.map(|_| (self.me, Time::NEVER));
+        let stays = self.successor.is_some() && self.has(Bug::HandOverNeverEnds);
+        self.successor = stays.then_some((self.me, Time::NEVER));
     }
 
     /// Starts an election at once, without waiting for the election timeout, because the leader has requested

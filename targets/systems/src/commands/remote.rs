@@ -71,7 +71,8 @@ impl Order {
         Order { number, words, signature }
     }
 
-    /// Returns the program and its arguments, unless the order is forged, or its number is among those `seen`.
+    /// Returns the program and its arguments, unless the order is forged, or its number is among those
+    /// `seen`.
     pub fn verified(self, key: &Key, seen: &mut BTreeSet<u64>) -> Option<Vec<String>> {
         key.mac(self.number, &self.words).verify_slice(&self.signature).ok()?;
         if seen.insert(self.number) { Some(self.words) } else { None }

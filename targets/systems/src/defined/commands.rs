@@ -36,7 +36,7 @@ impl Commands for DefinedSystem {
         answer: SharedAnswer,
     ) -> BoxFuture<Ending> {
         let key = self.nodes.lock().get(&config.node).and_then(|node| node.key);
-        let Some(key) = key.filter(|_| !self.external) else {
+        let (Some(key), false) = (key, self.external) else {
             return impossible(
                 "Tribunal has not started this node, and runs nothing in it; write `clients: $ …`",
             );

@@ -1,6 +1,6 @@
 //! Reads and changes the members of the cluster, and requests the operations of its life cycle: by commands
-//! of the definition, or by the system's API. This code runs in the node's supervisor, because the commands are installed where
-//! the node runs.
+//! of the definition, or by the system's API. This code runs in the node's supervisor, because the commands
+//! are installed where the node runs.
 
 use crate::definition::life_cycle::{Action, LifeCycle, method_and_path};
 use crate::definition::sections::{MembersDefinition, MembersDriver};

@@ -1,9 +1,9 @@
 //! The file in which a team lists the findings that it knows, so that a sweep fails only for others.
 //!
 //! An [`Entry`] *explains* a symptom of a run if the system is the same, the symptom matches one of its
-//! patterns or their families, and the run had the entry's `scenario` and all faults that it `needs`. A run is *excused* if each
-//! of its symptoms is explained. An entry stops explaining anything once its stored run passes (`retry.rs`),
-//! and does not explain runs that are far more frequent than it was (`frequency.rs`).
+//! patterns or their families, and the run had the entry's `scenario` and all faults that it `needs`. A run
+//! is *excused* if each of its symptoms is explained. An entry stops explaining anything once its stored run
+//! passes (`retry.rs`), and does not explain runs that are far more frequent than it was (`frequency.rs`).
 
 use super::frequency::Seen;
 use crate::Conclusion;

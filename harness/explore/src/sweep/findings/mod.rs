@@ -296,7 +296,7 @@ impl Triage {
         let scenario_of = |line: &'r TestLine, symptom: &str| {
             let has_failed = |scenario: &&str| failed_alone.contains(&(line.subject.name(), *scenario));
             let scenario = scenarios_of(line).find(has_failed).or_else(|| scenarios_of(line).last());
-            scenario.filter(|_| line.verdict == Conclusion::Invalid && !is_exit(symptom))
+            if line.verdict == Conclusion::Invalid && !is_exit(symptom) { scenario } else { None }
         };
 
         // The key is the verdict, the subject, the family and the scenario.

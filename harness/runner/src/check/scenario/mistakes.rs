@@ -25,7 +25,7 @@ pub fn borne_out<'c>(course: &'c Course, anomaly: &Anomaly, history: &History) -
         equal.rev().find_map(|line| line.likely_mistake.as_deref())
     });
     let has_wrong_result = !ops.is_empty() || !course.violated.is_empty();
-    of_step.or(course.likely_mistake.as_deref().filter(|_| has_wrong_result))
+    if has_wrong_result { of_step.or(course.likely_mistake.as_deref()) } else { of_step }
 }
 
 /// Returns whether an operation of an anomaly is its victim, and not just a witness.

@@ -1,5 +1,5 @@
-//! The names by which the explanation of a run calls its nodes and keys: those of its scenario, if it has one,
-//! and otherwise those of the system.
+//! The names by which the explanation of a run calls its nodes and keys: those of its scenario, if it has
+//! one, and otherwise those of the system.
 
 use super::Course;
 use crate::store::run_directory::TestFile;

@@ -30,7 +30,7 @@ impl Resolved {
         let thread_delays = if spec.delay_threads { Some(spec.time_limit) } else { None };
         // The syncs and renames among the steps of an operation are calls on these disks.
         let has_steps_on_files = spec.on.properties().has_crash_points
-            && self.scenario.as_ref().is_some_and(|it| it.counts_steps());
+            && self.scenario.as_ref().is_some_and(|scenario| scenario.counts_steps());
         let suite_service = self.checks.iter().find_map(|check| check.in_service.clone());
 
         Ok(Request {

@@ -1,4 +1,5 @@
-//! The commands of a scenario: command lines, HTTP requests, and statements for Redis, NATS and SQL databases.
+//! The commands of a scenario: command lines, HTTP requests, and statements for Redis, NATS and SQL
+//! databases.
 
 use super::calls::CALLS;
 use super::template::{Language, Lookup, fill};

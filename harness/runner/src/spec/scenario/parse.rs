@@ -122,7 +122,8 @@ impl Size {
         self.calls += u64::from(line.step.times());
         let lasting = match line.step {
             Step::Wait(Wait::Time { longest, .. }) => Some(longest),
-            _ => line.lasting.filter(|_| !line.in_background),
+            _ if line.in_background => None,
+            _ => line.lasting,
         };
         if let Some(Length::Fixed(time)) = lasting {
             self.time += time;

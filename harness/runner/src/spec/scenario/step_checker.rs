@@ -145,20 +145,7 @@ impl<'c> StepChecker<'c> {
                 self.check_manner(*manner)?;
                 self.check_nodes(nodes)?;
             }
-            Step::Members { nodes, joins, .. } => {
-                self.changed.extend(nodes.iter().map(|name| (name.as_str(), *joins)));
-                if !self.has_members() {
-                    return Err(format!(
-                        "{} has no [members], which says how nodes join and leave",
-                        self.system.name()
-                    ));
-                }
-                self.check_nodes(nodes)?;
-                self.plan.0.push(nemesis::Step::exact(
-                    Time::ZERO,
-                    Fault::Members { join: Vec::new(), leave: Vec::new() },
-                ));
-            }
+            Step::Members { nodes, joins, .. } => self.add_change(nodes, *joins)?,
             Step::BeginRound(Each::Quorum) => drop(self.names.insert(QUORUM)),
             Step::Wait(Wait::Steps(StepWait { of, name, .. })) => {
                 self.check_nodes(of)?;
@@ -169,21 +156,7 @@ impl<'c> StepChecker<'c> {
             }
             Step::Start(nodes) | Step::Resume(nodes) => self.check_nodes(nodes)?,
             Step::Fault(fault) => self.add_fault(fault)?,
-            Step::Connect(groups) => {
-                for group in groups {
-                    self.check_nodes(group)?;
-                }
-                // A majority of two members is all of them, so nothing is cut.
-                let growth: i32 = self.changed.values().map(|joins| if *joins { 1 } else { -1 }).sum();
-                if *groups != [[QUORUM]] || i32::from(self.nodes) + growth > 2 {
-                    self.plan.0.push(fault_step(
-                        "partition:isolate:n1",
-                        &self.registry,
-                        self.nodes.max(2),
-                        Rng::new(0),
-                    )?);
-                }
-            }
+            Step::Connect(groups) => self.add_partition(groups)?,
             Step::Wait(Wait::Time { longest, .. }) => self.check_length(*longest)?,
             Step::Wait(Wait::Log { nodes, .. }) => self.check_logs(nodes)?,
             step if step.awaits_load() && !self.has_load => {
@@ -197,6 +170,31 @@ impl<'c> StepChecker<'c> {
 
         self.has_failover |= self.has_fault && line.step.awaits_new_leader();
         self.has_fault |= line.step.is_fault();
+        Ok(())
+    }
+
+    fn add_change(&mut self, nodes: &'c Nodes, joins: bool) -> Result<(), String> {
+        self.changed.extend(nodes.iter().map(|name| (name.as_str(), joins)));
+        if !self.has_members() {
+            let system = self.system.name();
+            return Err(format!("{system} has no [members], which says how nodes join and leave"));
+        }
+        self.check_nodes(nodes)?;
+        let change = Fault::Members { join: Vec::new(), leave: Vec::new() };
+        self.plan.0.push(nemesis::Step::exact(Time::ZERO, change));
+        Ok(())
+    }
+
+    fn add_partition(&mut self, groups: &[Nodes]) -> Result<(), String> {
+        for group in groups {
+            self.check_nodes(group)?;
+        }
+        // A majority of two members is all of them, so nothing is cut.
+        let growth: i32 = self.changed.values().map(|joins| if *joins { 1 } else { -1 }).sum();
+        if *groups != [[QUORUM]] || i32::from(self.nodes) + growth > 2 {
+            let cut = fault_step("partition:isolate:n1", &self.registry, self.nodes.max(2), Rng::new(0))?;
+            self.plan.0.push(cut);
+        }
         Ok(())
     }
 
@@ -223,7 +221,8 @@ impl<'c> StepChecker<'c> {
     }
 
     fn check_operation(&self, request: AdminRequest) -> Result<(), String> {
-        let (system, key) = (self.system.name(), request.name());
+        let system = self.system.name();
+        let key = request.name();
         match self.system {
             SystemSpec::Protocol(info) if info.name == "raft" => Ok(()),
             SystemSpec::Protocol(_) => Err(format!("{system} has no operation `{key}`")),

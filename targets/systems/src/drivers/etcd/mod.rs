@@ -248,7 +248,8 @@ impl Connection {
         let status = received.status;
         let response = received.json.unwrap_or_default();
         if status == 200 {
-            // Every response of etcd but one has a header. Other fields are left out if they are false or empty.
+            // Every response of etcd but one has a header. Other fields are left out if they are false or
+            // empty.
             if !response["header"].is_object() && !is_hand_over {
                 return Err(Failure::Unknown(excerpt(&format!("not a response of etcd: {}", received.text))));
             }

@@ -1,8 +1,8 @@
 //! Finds the messages that prepare, commit and roll back a transaction.
 //!
-//! With XA, a participant gets the values and then the id of its branch on one connection. Any later statement
-//! with that id concerns the transaction, even if a recovery sends it much later on another connection. In
-//! other protocols, only the words of the messages during the transaction can tell.
+//! With XA, a participant gets the values and then the id of its branch on one connection. Any later
+//! statement with that id concerns the transaction, even if a recovery sends it much later on another
+//! connection. In other protocols, only the words of the messages during the transaction can tell.
 
 use super::text;
 use super::traffic::{Piece, Traffic};
@@ -36,8 +36,8 @@ pub fn reason(piece: &Piece, sources: Sources<'_>) -> Option<LogLine> {
     lines.into_iter().find(|line| line.node.to_string() == piece.node && ROLLBACK.is_match(&line.text))
 }
 
-/// Returns the indexes of these messages until the time `end`, without retries. `carriers` are the pieces with
-/// the values of the transaction.
+/// Returns the indexes of these messages until the time `end`, without retries. `carriers` are the pieces
+/// with the values of the transaction.
 pub fn of(served: &Served<'_>, carriers: &[usize], traffic: &Traffic, end: Time) -> Vec<usize> {
     let connection_of = |piece: &Piece| Some(piece.message()?.flow?.connection);
     let mut unprepared: BTreeSet<u64> =
@@ -47,7 +47,10 @@ pub fn of(served: &Served<'_>, carriers: &[usize], traffic: &Traffic, end: Time)
     let mut chosen = Vec::new();
 
     for (index, piece) in traffic.between(*served.period.start(), end) {
-        let Some(message) = piece.message().filter(|_| !piece.is_of_clients()) else { continue };
+        if piece.is_of_clients() {
+            continue;
+        }
+        let Some(message) = piece.message() else { continue };
         let text = text::beginning(&piece.bytes);
         let Some(found) = DECISION.captures(&text) else { continue };
         let verb = found[1].to_lowercase();

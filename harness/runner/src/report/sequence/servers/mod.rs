@@ -1,9 +1,10 @@
 //! Finds the rows of a diagram in the bytes that any servers have sent and written.
 //!
 //! [`traffic`] prepares the recording, [`values`] follows the values that the anomaly's operations write, and
-//! [`text`] makes bytes readable. [`decisions`] finds the votes and the end of a transaction. The diagram has the first message with such a value on each link, the
-//! messages that follow it between the two nodes, and the first write of the value on each node. An operation
-//! without a value that can be followed gets the first messages of its node, and an exit the last ones.
+//! [`text`] makes bytes readable. [`decisions`] finds the votes and the end of a transaction. The diagram has
+//! the first message with such a value on each link, the messages that follow it between the two nodes, and
+//! the first write of the value on each node. An operation without a value that can be followed gets the
+//! first messages of its node, and an exit the last ones.
 //!
 //! A *piece* is what a node has sent or written at once, and the *trail* of a value lists the pieces with it.
 

@@ -172,7 +172,9 @@ impl Attempts<'_> {
             Attempt::Command(execution, began) => {
                 let mut answer = execution.answer.lock();
                 answer.ending = answer.ending.take().or(ending);
-                if let Some(began) = began.filter(|_| answer.ending == Some(Ending::Success)) {
+                if let Some(began) = *began
+                    && answer.ending == Some(Ending::Success)
+                {
                     match self.has_handed_over(began, state) {
                         None => return Ok(None),
                         Some(Ok(())) => {}
@@ -341,7 +343,7 @@ impl Attempts<'_> {
     }
 
     fn members(&self, line: &Line, answer: &Seen, state: &State<'_>) -> Shown {
-        let Some(expectation) = line.expectation().filter(|_| answer.has_result()) else {
+        let (Some(expectation), true) = (line.expectation(), answer.has_result()) else {
             return Shown::of_state(None, format!("the members could not be read ({})", answer.summary));
         };
         let mut members: Vec<NodeId> =

@@ -103,17 +103,17 @@ impl<'r> Task<'r> {
 
     /// Returns whether the scenario is over only when this task is.
     pub fn is_awaited(&self) -> bool {
-        let expectation = self.line.expectation().filter(|_| !self.is_interrupted);
-        expectation.is_some_and(|expected| {
-            expected.strength != Strength::Implied && expected.expected != Expected::Any
-        })
+        !self.is_interrupted
+            && self.line.expectation().is_some_and(|expected| {
+                expected.strength != Strength::Implied && expected.expected != Expected::Any
+            })
     }
 
     /// Ends the task as `stop NAME` does. Its command counts as a success, with the output so far.
     pub fn stop(mut self, attempts: &mut Attempts<'_>, state: &mut State<'_>) -> Option<Outcome> {
         if self.line.lasting.is_some() {
-            let unmet = self.missed.take().filter(|_| self.met.is_none());
-            return unmet.map(|missed| self.give_up(missed, ""));
+            let missed = self.missed.take()?;
+            return self.met.is_none().then(|| self.give_up(missed, ""));
         }
         let (attempt, node) = self.open.pop()?;
         match attempts.result(self.origin(node), &attempt, Some(Ending::Success), state) {

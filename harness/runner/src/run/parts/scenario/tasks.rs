@@ -125,7 +125,7 @@ impl<'r> Tasks<'r> {
                 }
                 Err(until) => {
                     let is_new = task.line.in_background && task.has_begun() && !had_begun;
-                    wake_up = wake_up.filter(|_| !is_new).map(|earliest| earliest.min(until));
+                    wake_up = if is_new { None } else { wake_up.map(|earliest| earliest.min(until)) };
                     self.running.push((step, task));
                 }
             }
