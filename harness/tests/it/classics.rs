@@ -31,7 +31,7 @@ fn a_scenario_kills_the_nodes_of_a_system_that_promises_no_power_cut() {
     let project = Project::empty();
     for (system, fault) in [("viewstamped", "kill"), ("raft", "crash")] {
         project.run(&format!("test {system} --on sim --seed 1 --scenario leader-loses-power"));
-        assert!(project.read("store/latest/steps.scenario").contains(&format!("\n{fault}:")), "{system}");
+        assert!(project.read("store/latest/steps.scenario").contains(&format!(" {fault}:")), "{system}");
     }
 }
 

@@ -12,6 +12,9 @@ const FAILOVERS_OF_LIMIT: u32 = 20;
 const SHORTEST_LIMIT: Duration = Duration::from_secs(5);
 /// How much longer than a node a step waits for a start, so that it can tell why the node was not ready.
 const START_MARGIN: Duration = Duration::from_secs(2);
+/// How many times the limit of a start each part of `cluster must be whole` gets. A node that is cut off in
+/// the middle of an election may first wait for its old leader, and the others then for that node.
+const STARTS_OF_WHOLE: u32 = 3;
 
 #[derive(Clone, Copy)]
 pub struct Limits {
@@ -41,7 +44,10 @@ impl Limits {
         // The time of an election says nothing about a start, a command, or what must happen eventually.
         let may_be_slow =
             line.step.is_fault() || matches!(line.step, Step::Command { .. }) || line.is_eventual();
+        let demands_whole =
+            !line.meaning.is_empty() && line.expectation().is_some_and(|expected| expected.is_required());
         let usual = match self.failover {
+            _ if demands_whole => STARTS_OF_WHOLE * self.start + self.added,
             // The measured failover may include a longer step.
             Some(_) if self.added.is_zero() && !may_be_slow => {
                 (FAILOVERS_OF_LIMIT * failover).max(SHORTEST_LIMIT)
