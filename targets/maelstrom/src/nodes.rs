@@ -495,7 +495,7 @@ mod tests {
         let settings = json!({
             "latency": 0, "latency_dist": "constant", "topology": "grid", "names": [], "args": [], "env": {},
             "availability": "none", "max_messages_per_op": "none", "max_median_latency": "none",
-            "max_latency": "none",
+            "max_latency": "none", "requests": [],
         });
         let mut programs = Programs::new(Config {
             command: vec![SHELL.to_owned()],
