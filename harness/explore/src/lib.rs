@@ -5,6 +5,7 @@
 
 pub mod classics;
 pub mod compare;
+pub mod deadline;
 pub mod parallel;
 pub mod replay;
 pub mod search;

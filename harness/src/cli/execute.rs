@@ -3,6 +3,7 @@
 use super::exit::{Exit, Failure};
 use super::terminal::{self, signals};
 use super::test;
+use checkers::Verdict;
 use cluster::HarnessError;
 use runner::run::{Deployed, Test, program};
 use runner::spec::TestSpec;
@@ -25,6 +26,12 @@ fn run(spec: Result<TestSpec, HarnessError>) -> Result<Exit, Failure> {
     terminal::use_json();
     let prepared = spec.and_then(prepare).map_err(Failure::usage)?;
     let result = test::run(prepared, None, true).map_err(signals::failure_of_run)?;
+
+    // The other process deletes such a run at once, so it needs no page.
+    if result.verdict() == Verdict::Valid && result.failure.is_none() && result.signs().excused.is_empty() {
+        terminal::data(|| test::json_line(&result, None));
+        return Ok(Exit::Valid);
+    }
     Ok(test::publish(result, true))
 }
 
@@ -36,5 +43,8 @@ fn read_spec(json: &OsStr, store: &OsStr) -> Result<TestSpec, HarnessError> {
 
 fn prepare(spec: TestSpec) -> Result<Deployed, HarnessError> {
     let (on, _) = spec.on.clone().resolve_for(&spec.system)?;
-    Test::from(TestSpec { on, ..spec }).prepare()
+    let is_simulated = on.name() == "sim";
+    let prepared = Test::from(TestSpec { on, ..spec }).prepare()?;
+    // A simulation that is interrupted then ends at once, and its history so far is checked.
+    Ok(if is_simulated { prepared.one_of_many() } else { prepared })
 }

@@ -49,7 +49,8 @@ impl Corpus {
 
     /// Adds what the search in this directory has learned so far.
     pub fn add(&self, search: &Path) -> Result<(), HarnessError> {
-        let Some(name) = directory::read_plan(search)?.search else { return Ok(()) };
+        let plan = directory::read_plan(search)?;
+        let Some(name) = plan.name_in_corpus() else { return Ok(()) };
         let results = results::read(search)?;
         let name = name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
         let learned: Vec<_> = results.iter().flat_map(|line| &line.learned).collect();

@@ -24,9 +24,15 @@ use runner::store::run_directory::RunDirectory;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// The shares of `--time-budget` in which runs begin: for the smallest run, and then for its scenario. The
+/// rest is for the last of these runs, and for the results.
+const SHARE_OF_RUN: f64 = 0.7;
+const SHARE_OF_SCENARIO: f64 = 0.15;
+
 /// Searches for the smallest run that still shows the anomaly of a recorded run, and prints it. Returns
 /// `Exit::Invalid` for such a run, and `Exit::Unknown` if the anomaly did not occur again.
 pub fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
+    let begun = Instant::now();
     terminal::start_logging();
     // The files of an unpacked run exist only as long as `recorded`, and are needed until the end.
     let mut recorded = open_run(&args.run, args.trust).map_err(Failure::usage)?;
@@ -35,6 +41,9 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
     }
     if let Some(warning) = recorded.warning() {
         terminal::warn(&warning);
+    }
+    if let Some(budget) = args.time_budget {
+        signals::stop_after(budget.saturating_sub(begun.elapsed())).map_err(Failure::harness)?;
     }
     let scenario = ScenarioShrinker::of_recorded(&recorded, &args.run, args.store.clone(), &limits(args));
     if let Some(search) = scenario.map_err(Failure::usage)? {
@@ -45,7 +54,8 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
 }
 
 fn limits(args: &ShrinkArgs) -> Limits {
-    Limits { time: args.time_budget, tries: args.tries, ..Limits::default() }
+    let time = args.time_budget.map(|budget| budget.mul_f64(SHARE_OF_RUN));
+    Limits { time, tries: args.tries, ..Limits::default() }
 }
 
 /// Leaves out steps of the scenario that a run has followed, and prints the shortest one with its run.
@@ -144,7 +154,7 @@ fn run(mut search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -
     }
     let stop_note = if !search.trials.is_over() {
         ""
-    } else if search.trials.is_interrupted() {
+    } else if search.trials.is_interrupted() && !search.trials.is_used_up() {
         " (interrupted)"
     } else {
         " (stopped before the end)"
@@ -174,8 +184,7 @@ fn publish(search: Shrinker, recorded: &RecordedRun, budget: Option<Duration>) -
         needed_faults::store_all(&smallest, runs);
     }
 
-    // The search for the scenario has a budget of its own, at most a quarter of `--time-budget`.
-    let time = budget.map(|budget| (budget / 4).min(scenario::BUDGET_OF_TRANSCRIPT));
+    let time = budget.map(|budget| budget.mul_f64(SHARE_OF_SCENARIO).min(scenario::BUDGET_OF_TRANSCRIPT));
     let limits = Limits { time, usual: Some(scenario::BUDGET_OF_TRANSCRIPT), stop, ..Limits::default() };
     progress::show("writing the run as a scenario");
     let scenario = ScenarioShrinker::of_smallest(&smallest, wanted, recorded, &limits);

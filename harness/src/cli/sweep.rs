@@ -16,7 +16,6 @@ use super::sweep_plan;
 use super::terminal::sweep_progress::SweepProgress;
 use super::terminal::{self, github, signals};
 use cluster::HarnessError;
-use explore::Conclusion;
 use explore::search::{Ledger, Record};
 use explore::sweep::findings::Triage;
 use explore::sweep::findings::known::{self, Known};
@@ -27,6 +26,7 @@ use explore::sweep::promises::Evidence;
 use explore::sweep::report::Report;
 use explore::sweep::results::{self, TestLine};
 use explore::sweep::{Guidance, Limits, Outcome, Sweep, detection, directory};
+use explore::{Conclusion, deadline};
 use runner::check::promises::Promises;
 use runner::recorded::run::RecordedRun;
 use runner::report::count::counted;
@@ -35,6 +35,7 @@ use runner::spec::{TestSpec, command};
 use runner::store::files;
 use serde_json::json;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 fn job_options(args: &SweepArgs) -> JobOptions {
     JobOptions {
@@ -53,34 +54,37 @@ fn limits(args: &SweepArgs, is_search: bool) -> Limits {
     // A search of given seeds must not depend on the speed of the machine.
     let is_endless = is_search && args.seeds == AUTO_SEEDS;
     let time_budget = args.time_budget.or(is_endless.then_some(search::TIME_BUDGET));
-    Limits { jobs: args.jobs, time_budget, fail_fast: args.fail_fast }
+    Limits { jobs: args.jobs, time_budget, fail_fast: args.fail_fast, shrinks: !args.no_shrink }
 }
 
-/// Returns the plan of a new sweep or of one that is continued, and for a search the records of its corpus.
+/// Returns the plan of a new sweep or of one that is continued, and the records of the corpus if it is a
+/// search or has one.
 fn plan_of(
     args: &SweepArgs,
-    corpus: Option<&Corpus>,
+    is_search: bool,
+    corpus: &Corpus,
 ) -> Result<(SweepPlan, Option<Vec<Record>>), HarnessError> {
     let Some(sweep) = &args.resume else {
-        let records = corpus.map(Corpus::read).transpose()?;
-        let time = args.time_budget.unwrap_or(search::TIME_BUDGET);
-        let search = records.as_ref().map(|records| (time, Ledger::of(records).last_seed));
-        return Ok((sweep_plan::new_plan(args, search)?, records));
+        let mut records = None;
+        let last_seed = || Ok(Ledger::of(&*records.insert(corpus.read()?)).last_seed);
+        let plan = sweep_plan::new_plan(args, is_search, last_seed)?;
+        return Ok((plan, records));
     };
 
     let plan = sweep_plan::resumed_plan(sweep, args.trust)?;
-    if plan.search.is_some() != corpus.is_some() {
+    if plan.search.is_some() != is_search {
         let command = if plan.search.is_some() { "search" } else { "sweep" };
         return Err(HarnessError::new(
             format!("continue {}", sweep.display()),
             format!("it is a {command}; use `tribunal {command} --resume`"),
         ));
     }
-    // The search may have been killed before it wrote its records.
-    if let Some(corpus) = corpus {
-        corpus.add(sweep)?;
+    if plan.name_in_corpus().is_none() {
+        return Ok((plan, None));
     }
-    Ok((plan, corpus.map(Corpus::read).transpose()?))
+    // The search may have been killed before it wrote its records.
+    corpus.add(sweep)?;
+    Ok((plan, Some(corpus.read()?)))
 }
 
 /// Refuses the options that the tests would ignore, as they do if a file or an earlier sweep describes them.
@@ -112,13 +116,14 @@ fn refuse_ignored_test_options(args: &SweepArgs) -> Result<(), HarnessError> {
 
 /// Runs or continues a sweep. Returns the exit code for its promises.
 pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Result<Exit, Failure> {
+    let begun = Instant::now();
     terminal::start_logging();
     let args = &SweepArgs { options: sweep_plan::given_options(args), ..args.clone() };
-    let corpus = search.map(|search| Corpus::at(search.corpus.as_deref(), &args.store));
+    let corpus = Corpus::at(search.and_then(|search| search.corpus.as_deref()), &args.store);
 
     // All is read and checked before the sweep gets its directory.
     refuse_ignored_test_options(args).map_err(Failure::usage)?;
-    let (plan, records) = plan_of(args, corpus.as_ref()).map_err(Failure::usage)?;
+    let (plan, records) = plan_of(args, search.is_some(), &corpus).map_err(Failure::usage)?;
     let specs = sweep_plan::specs(plan.combinations());
     let submission = Submission::of(&job_options(args), &specs).map_err(Failure::usage)?;
     let known = Known::read(args.known.file.as_deref()).map_err(Failure::usage)?;
@@ -143,29 +148,35 @@ pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Result<Exit, Fail
     let tuning = search.and_then(|search| search.tuning.clone()).unwrap_or_default();
     sweep.guidance = records.map(|records| Guidance::new(records, tuning));
     sweep.known = known;
-    run(&sweep, &plan, submission.as_ref(), args, corpus.as_ref()).map_err(Failure::harness)
+    run(&sweep, &plan, submission.as_ref(), args, &corpus, begun).map_err(Failure::harness)
 }
 
 /// Runs the tests that are left, here or in the pods of `submission`, then shrinks anomalies and prints all
-/// results.
+/// results. The time budget counts from `begun`.
 fn run(
     sweep: &Sweep,
     plan: &SweepPlan,
     submission: Option<&Submission>,
     args: &SweepArgs,
-    corpus: Option<&Corpus>,
+    corpus: &Corpus,
+    begun: Instant,
 ) -> Result<Exit, HarnessError> {
-    let limits = limits(args, corpus.is_some());
+    let is_search = plan.search.is_some();
+    let limits = limits(args, is_search);
+    let budget = limits.time_budget.or(plan.time_budget);
     let stop = signals::stop_flag()?;
     let directory = sweep.directory.display();
     let places: String = sweep.places().iter().map(|place| format!(" in {place}")).collect();
-    let size = match limits.time_budget {
-        Some(time) if corpus.is_some() => format!("a search of {} s", time.as_secs()),
+    let size = match budget {
+        Some(time) if is_search => format!("a search of {} s", time.as_secs()),
+        Some(time) if plan.is_endless() => format!("a sweep of {} s", time.as_secs()),
         _ => counted(sweep.tests_left(), "test", "tests"),
     };
     terminal::print(&format!("{size}{places}, results in {directory}\n"));
 
     let progress = SweepProgress::new();
+    let limits =
+        Limits { time_budget: budget.map(|budget| budget.saturating_sub(begun.elapsed())), ..limits };
     let Outcome { results, left, failure, is_interrupted } = match submission {
         Some(submission) => submission.run(sweep, limits, &stop, &progress)?,
         None => sweep.run(limits, &stop, &progress)?,
@@ -175,12 +186,15 @@ fn run(
     let mut triage = Triage { known: sweep.known.clone(), ..Triage::default() };
     let mut unfinished = 0;
     triage.has_stopped = sweep.stops_at_anomalies(limits);
-    triage.is_biased = triage.has_stopped || corpus.is_some();
-    sweep.retry(&results, &mut triage, recorded::read_run, &stop, &progress);
-    triage.compare_frequencies(&results);
-    if !args.no_shrink && failure.is_none() {
-        unfinished = sweep.shrink(&results, &mut triage, open_untrusted, &stop, &progress);
-    }
+    triage.is_biased = triage.has_stopped || is_search;
+    let is_late = || budget.is_some_and(|budget| begun.elapsed() >= budget);
+    deadline::until(&stop, is_late, |halt| {
+        sweep.retry(&results, &mut triage, recorded::read_run, halt, &progress);
+        triage.compare_frequencies(&results);
+        if limits.shrinks && failure.is_none() {
+            unfinished = sweep.shrink(&results, &mut triage, open_untrusted, halt, &progress);
+        }
+    });
     triage.recognise(&results);
     let missing = match &failure {
         Some(_) => Some("an error has ended the sweep".to_owned()),
@@ -193,14 +207,15 @@ fn run(
     let exit = exit_code(&promises, &results);
 
     // Print and store the results, and warn of the work that is left for `--resume`.
+    let has_searched = is_search || results.iter().any(|line| !line.learned.is_empty());
+    let corpus = has_searched.then_some(corpus);
     let unsaved =
         publish(&results, promises, &mut triage, corpus, std::slice::from_ref(&sweep.directory)).err();
     if let Err(why) = triage.write(&sweep.directory) {
         terminal::warn(&format!("cannot store the findings in {directory}: {why}"));
     }
     let failure = failure.or(unsaved);
-    // A search is not meant to use up its seeds, so it reports no tests as left.
-    let left = if corpus.is_some() { 0 } else { left };
+    let left = if plan.is_endless() { 0 } else { left };
     let missing = match (left, unfinished) {
         (0, 0) => None,
         (0, anomalies) => {

@@ -4,7 +4,7 @@ use super::args::of_runs::AUTO_SEEDS;
 use super::args::{SweepArgs, TestArgs, typed};
 use super::consent::User;
 use cluster::HarnessError;
-use explore::sweep::plan::{Combination, Specs, Suite, SweepPlan};
+use explore::sweep::plan::{Combination, Searched, Specs, Suite, SweepPlan, default_seeds};
 use explore::sweep::{Sweep, directory, shard};
 use formats::read_text;
 use history::{Access, CallTrigger};
@@ -24,14 +24,17 @@ const SWARM: &str = "--swarm";
 /// The value of `--bug` that stands for every planted bug.
 const ALL_BUGS: &str = "all";
 
-/// Creates the plan of a new sweep. A search has its time and the last seed in its corpus in `search`, which
-/// choose the seeds if they are [`AUTO_SEEDS`].
+/// Creates the plan of a new sweep or search. `last_seed` reads the last seed in the corpus, and is called
+/// only if the plan is a search or has one.
 ///
 /// # Errors
 /// If the suite cannot be read, a value is invalid, there is no such system, or `tribunal test` refuses an
 /// option.
-pub fn new_plan(args: &SweepArgs, search: Option<(Duration, u64)>) -> Result<SweepPlan, HarnessError> {
-    let is_search = search.is_some();
+pub fn new_plan(
+    args: &SweepArgs,
+    is_search: bool,
+    last_seed: impl FnOnce() -> Result<u64, HarnessError>,
+) -> Result<SweepPlan, HarnessError> {
     let suite = match &args.suite {
         Some(path) => read_suite(path)?,
         None => Suite { seeds: args.seeds.clone(), tests: combinations(args, is_search)? },
@@ -42,8 +45,15 @@ pub fn new_plan(args: &SweepArgs, search: Option<(Duration, u64)>) -> Result<Swe
         None => (0, 1),
     };
     let mut plan = SweepPlan { shard, max_anomalies: args.max_anomalies, ..SweepPlan::new(suite) };
-    if let Some((time, last_seed)) = search {
-        make_search(&mut plan, time, last_seed)?;
+    if is_search {
+        make_search(&mut plan, args.time_budget.unwrap_or(super::search::TIME_BUDGET), last_seed()?)?;
+    } else if plan.suite.seeds == AUTO_SEEDS {
+        plan.time_budget = args.time_budget;
+        plan.suite.seeds = args.time_budget.map_or_else(default_seeds, |time| seeds_for(&plan, time, 0));
+        if args.kubernetes.is_none() && can_be_searched(&plan) {
+            let first_seed = last_seed()?.max(*plan.seeds()?.end()) + 1;
+            plan.searched = Some(Searched { name: name_in_corpus(&plan), first_seed });
+        }
     }
 
     // A mistake is reported before the sweep has a directory.
@@ -67,7 +77,9 @@ pub fn new_plan(args: &SweepArgs, search: Option<(Duration, u64)>) -> Result<Swe
     let requested =
         if args.suite.is_some() { tests.clone() } else { specs(as_given(args, is_search)?.tests()) };
     plan.list_guarantees(&requested, &tests);
-    add_scenarios(&mut plan, args, is_search)?;
+    if !is_search {
+        add_scenarios(&mut plan, args)?;
+    }
     Ok(plan)
 }
 
@@ -108,11 +120,6 @@ fn refused(why: String) -> HarnessError {
 /// Turns a plan into that of a search of the length `time`, and gives the search a unique name. Automatic
 /// seeds begin after `last_seed`, the last one in the corpus, and are meant to outlast the time.
 fn make_search(plan: &mut SweepPlan, time: Duration, last_seed: u64) -> Result<(), HarnessError> {
-    // These rates are upper bounds for any machine. A longer list of seeds would only fill the memory.
-    const PROTOCOL_TESTS_PER_SECOND: u64 = 500;
-    const SERVER_TESTS_PER_SECOND: u64 = 20;
-    const MOST_TESTS: u64 = 1_000_000;
-
     let specs: Vec<_> = specs(plan.combinations()).into_values().flatten().collect();
     if let Some(spec) = specs.iter().find(|spec| spec.on.name() != "sim") {
         let error = HarnessError::new(
@@ -126,19 +133,39 @@ fn make_search(plan: &mut SweepPlan, time: Duration, last_seed: u64) -> Result<(
     }
 
     if plan.suite.seeds == AUTO_SEEDS {
-        let has_protocol = specs.iter().any(|spec| programs::is_simulated(&spec.system));
-        let rate = if has_protocol { PROTOCOL_TESTS_PER_SECOND } else { SERVER_TESTS_PER_SECOND };
-        let count = time
-            .as_secs()
-            .max(1)
-            .saturating_mul(rate)
-            .saturating_mul(plan.shard.1)
-            .min(MOST_TESTS / specs.len().max(1) as u64);
-        plan.suite.seeds = format!("{}-{}", last_seed + 1, last_seed + count);
+        plan.suite.seeds = seeds_for(plan, time, last_seed);
     }
-    plan.search =
-        Some(format!("{}-{}", jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%6f"), plan.shard.0 + 1));
+    plan.search = Some(name_in_corpus(plan));
     Ok(())
+}
+
+/// Returns more seeds after `last_seed` than a plan can run in this time.
+fn seeds_for(plan: &SweepPlan, time: Duration, last_seed: u64) -> String {
+    // These rates are upper bounds for any machine. A longer list of seeds would only fill the memory.
+    const PROTOCOL_TESTS_PER_SECOND: u64 = 500;
+    const SERVER_TESTS_PER_SECOND: u64 = 20;
+    const MOST_TESTS: u64 = 1_000_000;
+
+    let mut systems = plan.suite.tests.iter().flat_map(|combination| &combination.systems);
+    let has_protocol = systems.any(|system| programs::is_simulated(system));
+    let rate = if has_protocol { PROTOCOL_TESTS_PER_SECOND } else { SERVER_TESTS_PER_SECOND };
+    let tests = time.as_secs().max(1).saturating_mul(rate).saturating_mul(plan.shard.1).min(MOST_TESTS);
+    let count = tests.div_ceil(plan.combinations().count().max(1) as u64);
+    format!("{}-{}", last_seed + 1, last_seed + count)
+}
+
+/// Returns a unique name for the search of a plan.
+fn name_in_corpus(plan: &SweepPlan) -> String {
+    format!("{}-{}", jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%6f"), plan.shard.0 + 1)
+}
+
+/// Returns whether all tests of a plan are simulated, and leave their faults to the seeds.
+fn can_be_searched(plan: &SweepPlan) -> bool {
+    specs(plan.combinations()).values().all(|spec| {
+        spec.as_ref().is_ok_and(|spec| {
+            spec.on.name() == "sim" && spec.swarm && spec.bug.is_none() && spec.strikes.is_empty()
+        })
+    })
 }
 
 /// Reads a file of combinations. Names and numbers get the form that they have on a command line.
@@ -228,7 +255,7 @@ fn options(args: &SweepArgs, is_search: bool) -> Result<Vec<String>, HarnessErro
 }
 
 /// Adds the classic scenarios of the systems to a plan, if the options leave open what the runs do.
-fn add_scenarios(plan: &mut SweepPlan, args: &SweepArgs, is_search: bool) -> Result<(), HarnessError> {
+fn add_scenarios(plan: &mut SweepPlan, args: &SweepArgs) -> Result<(), HarnessError> {
     let has_choice = args.suite.is_some()
         || args.no_swarm
         || has_option(&args.options, SWARM)
@@ -238,7 +265,7 @@ fn add_scenarios(plan: &mut SweepPlan, args: &SweepArgs, is_search: bool) -> Res
     if has_choice || args.kubernetes.is_some() {
         return Ok(());
     }
-    let mut options = options(args, is_search)?;
+    let mut options = options(args, false)?;
     options.retain(|option| option != SWARM);
     let plain =
         Combination { systems: args.systems.clone(), workloads: Vec::new(), bugs: Vec::new(), options };

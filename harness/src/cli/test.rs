@@ -129,7 +129,7 @@ pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
 }
 
 /// Returns the result of a run for `--json`.
-fn json_line(run: &RunResult, error: Option<String>) -> Value {
+pub fn json_line(run: &RunResult, error: Option<String>) -> Value {
     let mut line = json!({
         "verdict": run.analysis.verdict,
         "reason": run.reason(),
@@ -146,6 +146,8 @@ fn json_line(run: &RunResult, error: Option<String>) -> Value {
     line["signs"] = json!(run.signs());
     if let Some(explored) = &run.explored {
         line["explored"] = json!(explored);
+    }
+    if run.test.spec.on.name() == "sim" {
         line["work"] = json!(explore::work::of_run(run));
     }
     line

@@ -327,7 +327,7 @@ impl Shrinker {
 
     /// Returns the message for a search in which the anomaly did not occur again.
     pub fn why_not_reproduced(&self) -> String {
-        if self.trials.is_interrupted() {
+        if self.trials.is_interrupted() && !self.trials.is_used_up() {
             return "interrupted before the anomaly occurred again, so there is no smaller run".to_owned();
         }
 

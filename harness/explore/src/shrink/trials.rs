@@ -97,7 +97,12 @@ impl Trials {
 
     /// Returns whether no further run may begin.
     pub fn is_over(&self) -> bool {
-        self.runs >= self.most_runs || self.budget.is_over() || self.is_interrupted()
+        self.is_used_up() || self.is_interrupted()
+    }
+
+    /// Returns whether the budget allows no further run.
+    pub fn is_used_up(&self) -> bool {
+        self.runs >= self.most_runs || self.budget.is_over()
     }
 
     /// Returns whether the runs were stopped from outside.

@@ -8,6 +8,14 @@ use super::{Limits, NumberedTest, Shared, Sweep};
 use cluster::HarnessError;
 use std::collections::{BTreeSet, VecDeque};
 
+/// The runs for open promises that are yet to begin.
+#[derive(Default)]
+pub(super) struct OpenPromises {
+    pub runs: VecDeque<NumberedTest>,
+    /// Whether the last list had plain tests; `None` if a run has begun since it was made.
+    pub are_listed_with: Option<bool>,
+}
+
 /// Returns whether a test is none of those whose arguments are recorded in `done`.
 fn is_new(test: &NumberedTest, done: &BTreeSet<&Vec<String>>) -> bool {
     !done.contains(&as_recorded(&test.words))
@@ -22,6 +30,7 @@ impl Sweep {
         &self,
         state: &Shared,
         limits: Limits,
+        has_plain_tests: bool,
     ) -> Result<VecDeque<NumberedTest>, HarnessError> {
         // More runs would change nothing after an error, or would exceed the limit of anomalies.
         let has_errors = state.errors > 0 || state.scenarios.has_errors();
@@ -41,8 +50,11 @@ impl Sweep {
         for index in evidence.open_scenarios() {
             runs.extend(state.scenarios.attempts(index).find(|test| is_new(test, &done)));
         }
-        let plain_tests = self.plain_tests(plan, evidence.open_guarantees())?;
-        runs.extend(plain_tests.into_iter().filter(|test| is_new(test, &done)));
+        runs.retain(|test| !state.scenarios.has_taken(test));
+        if has_plain_tests {
+            let plain_tests = self.plain_tests(plan, evidence.open_guarantees())?;
+            runs.extend(plain_tests.into_iter().filter(|test| is_new(test, &done)));
+        }
         Ok(runs)
     }
 

@@ -46,7 +46,7 @@ pub struct Ended {
     #[serde(default)]
     pub signs: runner::check::signs::Signs,
     pub explored: Option<Explored>,
-    /// The [work](crate::work) of a run of a search, unless it has left no result.
+    /// The [work](crate::work) of a simulated run, unless it has left no result.
     pub work: Option<Duration>,
 }
 

@@ -1,8 +1,8 @@
 //! The classic scenarios of a sweep. They run beside the tests of its seeds, and change none of those.
 //!
-//! A sweep begins with each classic scenario that applies. Each test of a seed then allows a few further
-//! runs: of the variations, and then of all scenarios again with the next seed. A fixed number, unlike a
-//! measured share of the time, gives a sweep the same runs on each machine.
+//! A sweep runs each classic scenario that applies, the long ones last. Further runs are those of the
+//! variations, and then of all scenarios again with the next seed. Unless only its time budget ends the sweep,
+//! each test of a seed allows a fixed number of them, so that a sweep has the same runs on each machine.
 //!
 //! Each classic scenario is a promise of the sweep, so it must come about with one of its seeds. A variation
 //! counts only if it fails.
@@ -23,14 +23,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
-/// The runs of scenarios for each test of a seed, so that they get about a third of the time. A simulated
-/// run costs as much as its load, of which a scenario has hardly any.
+/// The runs of scenarios for each test of a seed. A simulated run costs as much as its load, of which a
+/// scenario has hardly any.
 const RUNS_PER_SIMULATED_TEST: usize = 6;
 const RUNS_PER_REAL_TEST: usize = 1;
 /// The further runs with interruptions for each of those.
 const INTERRUPTIONS_PER_RUN: usize = 2;
 /// The number of the first run with an interruption, which lies above those of all other runs.
 const FIRST_INTERRUPTION: usize = 1_000_000_000;
+/// Scenarios whose numbers of steps are in the same multiple of this keep their order.
+const STEPS_OF_SHORT: usize = 50;
 /// The number of errors of the harness after which no further scenario runs.
 const MAX_ERRORS: usize = 3;
 
@@ -80,6 +82,9 @@ impl SweepPlan {
         for (why, names) in unpromised {
             self.left_out.push(LeftOut { what: names.join(", "), why });
         }
+        applying.sort_by_cached_key(|classic| {
+            classic.source().parse().map_or(0, |scenario| scenario.lines.len() / STEPS_OF_SHORT)
+        });
         if !applying.is_empty() {
             let classics = applying.iter().map(|classic| classic.name.to_owned()).collect();
             let mut interruptions = BTreeMap::new();
@@ -161,8 +166,11 @@ pub struct Queue {
     first_seed: u64,
     /// The number of the first run among the tests of the sweep.
     first_number: usize,
-    /// The index of the next run among those of all shards, and the distance to the one after it.
-    next: usize,
+    /// The number of classic scenarios, which are the first combinations.
+    originals: usize,
+    /// The indices of the next classic scenario and of the next further run, among the runs of all shards.
+    next_original: usize,
+    next_variation: usize,
     shards: usize,
     /// The index before which runs are due.
     due: usize,
@@ -171,8 +179,8 @@ pub struct Queue {
     /// How many runs with interruptions were taken, and how many may be.
     interrupted: usize,
     due_interruptions: usize,
-    /// The runs that have a verdict.
-    done: BTreeSet<Vec<String>>,
+    /// The runs that have begun, or have a verdict of an earlier attempt at the sweep.
+    taken: BTreeSet<Vec<String>>,
     errors: usize,
 }
 
@@ -192,18 +200,22 @@ impl Queue {
         let are_simulated = specs.values().flatten().all(|spec| spec.on.name() == "sim");
         let (of_scenarios, others): (Vec<_>, Vec<_>) =
             earlier.iter().filter(|line| !line.is_error()).partition(|line| line.classic.is_some());
+        let (shard, shards) = (plan.shard.0 as usize, plan.shard.1 as usize);
+        let originals = originals(&plan.scenarios).len();
         let mut queue = Queue {
             combinations: combinations(&plan.scenarios),
             first_seed: *plan.seeds()?.start(),
             first_number,
-            next: plan.shard.0 as usize,
-            shards: plan.shard.1 as usize,
-            due: plan.scenarios.iter().map(|system| system.classics.len()).sum(),
+            originals,
+            next_original: shard,
+            next_variation: shard + originals.saturating_sub(shard).next_multiple_of(shards),
+            shards,
+            due: if plan.is_endless() { usize::MAX } else { originals },
             runs_per_test: if are_simulated { RUNS_PER_SIMULATED_TEST } else { RUNS_PER_REAL_TEST },
-            done: of_scenarios.iter().map(|line| line.test.clone()).collect(),
+            taken: of_scenarios.iter().map(|line| line.test.clone()).collect(),
             interruptions: Interruptions::new(&plan.scenarios, directory),
             interrupted: 0,
-            due_interruptions: 0,
+            due_interruptions: if plan.is_endless() { usize::MAX } else { 0 },
             errors: 0,
         };
         for line in of_scenarios {
@@ -217,28 +229,59 @@ impl Queue {
     /// Makes the runs due that belong to this number of further tests of seeds.
     pub fn allow_for(&mut self, tests: usize) {
         self.due = self.due.saturating_add((tests * self.runs_per_test).saturating_mul(self.shards));
-        self.due_interruptions += tests * self.runs_per_test * INTERRUPTIONS_PER_RUN;
+        self.due_interruptions =
+            self.due_interruptions.saturating_add(tests * self.runs_per_test * INTERRUPTIONS_PER_RUN);
     }
 
-    /// Takes the next run that is due.
-    pub(super) fn take(&mut self) -> Option<NumberedTest> {
-        while self.interrupted < self.due_interruptions
-            && self.errors < MAX_ERRORS
-            && let Some(words) = self.interruptions.take()
-        {
-            if !self.done.contains(&passwords::hide(&words)) {
-                self.interrupted += 1;
-                return Some(NumberedTest { number: FIRST_INTERRUPTION + self.interrupted, words });
-            }
-        }
-        while self.next < self.due && self.errors < MAX_ERRORS && !self.combinations.is_empty() {
-            let run = self.run_at(self.next);
-            self.next = self.next.saturating_add(self.shards);
-            if !self.done.contains(&passwords::hide(&run.words)) {
+    /// Takes the first run of the next classic scenario.
+    pub(super) fn take_original(&mut self) -> Option<NumberedTest> {
+        while self.next_original < self.originals && self.errors < MAX_ERRORS {
+            let run = self.run_at(self.next_original);
+            self.next_original += self.shards;
+            if self.note_taken(&run) {
                 return Some(run);
             }
         }
         None
+    }
+
+    /// Takes the next further run that is due.
+    pub(super) fn take_variation(&mut self) -> Option<NumberedTest> {
+        while self.next_variation < self.due && self.errors < MAX_ERRORS && !self.combinations.is_empty() {
+            let run = self.run_at(self.next_variation);
+            self.next_variation += self.shards;
+            if self.note_taken(&run) {
+                return Some(run);
+            }
+        }
+        None
+    }
+
+    /// Takes the next run with an interruption that is due.
+    pub(super) fn take_interruption(&mut self) -> Option<NumberedTest> {
+        while self.interrupted < self.due_interruptions && self.errors < MAX_ERRORS {
+            let words = self.interruptions.take()?;
+            let run = NumberedTest { number: FIRST_INTERRUPTION + self.interrupted + 1, words };
+            if self.note_taken(&run) {
+                self.interrupted += 1;
+                return Some(run);
+            }
+        }
+        None
+    }
+
+    /// Notes that a run begins, so that it is not taken again. Returns whether it is new.
+    pub(super) fn note_taken(&mut self, run: &NumberedTest) -> bool {
+        self.taken.insert(passwords::hide(&run.words))
+    }
+
+    pub(super) fn has_taken(&self, run: &NumberedTest) -> bool {
+        self.taken.contains(&passwords::hide(&run.words))
+    }
+
+    /// Returns a test of each classic scenario, which names its system.
+    pub(super) fn systems(&self) -> impl Iterator<Item = &[String]> {
+        self.combinations[..self.originals].iter().map(Vec::as_slice)
     }
 
     /// Returns the runs with which the classic scenario with this index is tried until it comes about.
@@ -269,7 +312,6 @@ impl Queue {
         if line.is_error() {
             self.errors += 1;
         } else {
-            self.done.insert(line.test.clone());
             self.interruptions.follow(line);
         }
     }
@@ -289,7 +331,8 @@ pub(crate) fn run(
     let untested = super::Ended { verdict: Some(Verdict::Unknown), ..Default::default() };
     let ended = match one_test::preview(&spec, stop) {
         Some((_, run)) if run.verdict == Verdict::Unknown && run.failure.is_none() => {
-            super::Ended { reason: run.reason(), ..untested }
+            let work = Some(crate::work::of_history(&run.history, run.workload));
+            super::Ended { reason: run.reason(), work, ..untested }
         }
         preview => match one_test::complete(&spec, preview, |_| false, stop, listener) {
             Ok(ended) => ended,

@@ -17,7 +17,7 @@ use runner::run::Test;
 use runner::spec::faults::strikes::NONE;
 use runner::spec::{TestSpec, passwords, preset, setup};
 use std::sync::atomic::AtomicBool;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// The guide of a search, and the records with which it has begun.
 pub struct Guidance {
@@ -43,6 +43,16 @@ impl Guidance {
         });
         let skipped = times.min_by(|(_, one), (_, other)| one.total_cmp(other)).map_or(0, |(index, _)| index);
         state.left.drain(..skipped);
+    }
+
+    /// Returns the combination that was charged the least.
+    pub(super) fn least_searched<'c>(
+        &self,
+        combinations: impl Iterator<Item = &'c Vec<String>>,
+    ) -> Option<&'c [String]> {
+        let guide = self.guide.lock();
+        let charged = combinations.map(|words| (guide.seconds_of(&search::scope(words)), words.as_slice()));
+        Some(charged.min_by(|(one, _), (other, _)| one.total_cmp(other))?.1)
     }
 
     /// Runs one test with the strikes that the guide chooses, and lets the guide learn from the run.
@@ -132,26 +142,4 @@ fn promise_of(
         promise.requests = baseline.requests;
     }
     Some(promise)
-}
-
-/// Returns whether a search has outlasted its budget by a minute and five usual runs. `done` is the number of
-/// runs that have ended.
-pub(super) fn is_overdue(elapsed: Duration, budget: Duration, done: usize, threads: usize) -> bool {
-    let usual = elapsed.as_secs_f64() * threads as f64 / done as f64;
-    elapsed.saturating_sub(budget).as_secs_f64() > 60.0 + 5.0 * usual
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_run_that_is_much_slower_than_the_others_is_ended() {
-        let is_ended =
-            |(seconds, done)| is_overdue(Duration::from_secs(seconds), Duration::from_secs(600), done, 2);
-        assert_eq!(
-            [(700, 100), (800, 100), (800, 20), (9_000, 0)].map(is_ended),
-            [false, true, false, false]
-        );
-    }
 }

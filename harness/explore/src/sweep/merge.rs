@@ -14,7 +14,7 @@ use std::path::PathBuf;
 pub struct Merged {
     /// The result of each test that has one.
     pub results: Vec<TestLine>,
-    /// The number of tests without a result. For a search, the number of shards without any result.
+    /// The number of tests without a result. For an endless sweep, the number of shards without any result.
     pub missing: usize,
     /// Whether a test has different verdicts in different directories.
     pub has_conflicts: bool,
@@ -49,10 +49,10 @@ impl Merged {
             results.insert(line.test.clone(), line);
         }
 
-        // A search has more tests than it can run, so only a part without any result is missing.
-        let missing = match whole.search {
-            Some(_) => count_missing_parts(sweeps)?,
-            None => count_missing(&wanted, &results, whole.max_anomalies.unwrap_or(u32::MAX), known),
+        let missing = if whole.is_endless() {
+            count_missing_parts(sweeps)?
+        } else {
+            count_missing(&wanted, &results, whole.max_anomalies.unwrap_or(u32::MAX), known)
         };
         Ok(Merged { results: results.into_values().collect(), missing, has_conflicts, plan: whole })
     }
@@ -61,7 +61,7 @@ impl Merged {
     pub fn missing_results(&self) -> Option<String> {
         if self.missing == 0 {
             None
-        } else if self.plan.search.is_some() {
+        } else if self.plan.is_endless() {
             Some(format!("{} no result", counted(self.missing, "part has", "parts have")))
         } else {
             let tests = counted(self.missing, "test has", "tests have");
@@ -92,7 +92,7 @@ fn is_same_sweep(one: &SweepPlan, other: &SweepPlan) -> bool {
     }
 }
 
-/// Counts the shards of a search that have no result in any of these directories.
+/// Counts the shards of an endless sweep that have no result in any of these directories.
 fn count_missing_parts(searches: &[PathBuf]) -> Result<usize, HarnessError> {
     let mut found = BTreeSet::new();
     let mut parts = 0;

@@ -4,8 +4,9 @@
 //! have none, or only an error.
 //!
 //! The plan of a sweep lists its tests as command lines. A *combination* is such a command line without its
-//! seed. Threads take the tests from a shared queue until it is empty or a limit is reached. A *search* is a
-//! sweep whose tests also get faults at chosen places in the code (see `guided.rs`). Afterwards, [`findings`]
+//! seed. Besides the tests of its seeds, a sweep has other *parts*, such as classic scenarios, which share its
+//! time (`shares.rs`). Threads take runs until none is left or a limit is reached (`schedule.rs`). A *search*
+//! is a sweep whose only tests get faults at chosen places in the code (`guided.rs`). Afterwards, [`findings`]
 //! groups the failed tests by their probable cause.
 //!
 //! The plan also lists the promises of the sweep (`guarantees.rs`), and [`promises`] decides them. The sweep
@@ -28,9 +29,10 @@ pub mod plan;
 pub mod promises;
 pub mod report;
 pub mod results;
+mod schedule;
 pub mod shard;
+mod shares;
 
-use super::parallel::{self, Workers};
 use super::{Conclusion, Listener};
 use child::Ended;
 use cluster::HarnessError;
@@ -46,14 +48,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use std::{iter, thread};
 
-/// A search gives up if it has had only errors, and this many for each combination.
-const ERRORS_PER_COMBINATION: usize = 3;
-/// With a time budget, the seeds get this share of it before the sweep adds runs for its open promises.
-const SHARE_BEFORE_ADDED_RUNS: f64 = 0.25;
-/// How often a search checks whether its runs have outlasted its time budget.
-const WATCH_INTERVAL: Duration = Duration::from_millis(5);
+/// The numbers of the runs of a search within a sweep begin here, above those of all other runs.
+const FIRST_SEARCHED: usize = 2_000_000_000;
 
 /// An anomaly in the tests of one combination.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -91,13 +88,13 @@ pub struct Sweep {
     max_anomalies: u32,
     /// The lowest seed that has shown each anomaly of each combination with a planted bug.
     first_seeds: Mutex<BTreeMap<AnomalyOf, Option<u64>>>,
-    /// The guide, if the sweep is a search.
+    /// The guide, if the sweep is a search or has one.
     pub guidance: Option<Guidance>,
     /// The findings that neither end the sweep nor make it fail.
     pub known: Known,
 }
 
-/// How many tests run at a time, and when no further one is started.
+/// How many tests run at a time, and when they end.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct Limits {
     /// The number of tests at a time; `None` to choose it by their targets.
@@ -105,6 +102,8 @@ pub struct Limits {
     pub time_budget: Option<Duration>,
     /// Whether the first anomaly ends the sweep.
     pub fail_fast: bool,
+    /// Whether findings are shrunk afterwards, which needs a share of the time budget.
+    pub shrinks: bool,
 }
 
 /// What a sweep has found, together with its earlier attempts.
@@ -124,12 +123,14 @@ pub struct Outcome {
 struct Shared {
     left: VecDeque<NumberedTest>,
     scenarios: classics::Queue,
-    /// Whether the first test was taken. It runs however short the time budget is.
-    has_begun: bool,
+    open_promises: added::OpenPromises,
+    shares: shares::Shares,
+    /// The number of runs that the search within a sweep has begun.
+    searched: usize,
     /// The number of tests of seeds that have ended.
     done: usize,
-    /// The number of runs of scenarios that have ended.
-    scenarios_done: usize,
+    /// The number of other runs that have ended.
+    others_done: usize,
     invalid: usize,
     /// The number of tests that have shown only known findings.
     known: usize,
@@ -172,14 +173,23 @@ impl Shared {
         }
     }
 
-    /// Takes the next scenario that is due. The scenarios of a system share one limit of anomalies.
-    fn next_scenario(&mut self, max_anomalies: u32) -> Option<NumberedTest> {
-        loop {
-            let test = self.scenarios.take()?;
-            if self.anomalies.get(system_of(&test.words)).copied().unwrap_or(0) < max_anomalies {
+    /// Takes the next scenario that `take` returns and that is wanted. The scenarios of a system share one
+    /// limit of anomalies.
+    fn next_scenario(
+        &mut self,
+        max_anomalies: u32,
+        take: fn(&mut classics::Queue) -> Option<NumberedTest>,
+    ) -> Option<NumberedTest> {
+        let is_wanted =
+            |test: &[String]| self.anomalies.get(system_of(test)).copied().unwrap_or(0) < max_anomalies;
+        // There is no end of the variations.
+        while self.scenarios.systems().any(is_wanted) {
+            let test = take(&mut self.scenarios)?;
+            if is_wanted(&test.words) {
                 return Some(test);
             }
         }
+        None
     }
 
     /// Returns the line that shows the progress of a sweep.
@@ -197,14 +207,13 @@ impl Shared {
 
         let known = report::known_runs(self.known);
 
-        // A search skips tests, and mostly has more than it can run.
-        if sweep.guidance.is_some() {
-            let scenarios = match self.scenarios_done {
+        if sweep.is_endless() {
+            let others = match self.others_done {
                 0 => String::new(),
-                count => format!(" and {}", counted(count, "scenario", "scenarios")),
+                count => format!(" and {}", counted(count, "other run", "other runs")),
             };
             return format!(
-                "{}{scenarios} in {} s, {} invalid{known}{left}",
+                "{}{others} in {} s, {} invalid{known}{left}",
                 counted(self.done, "test", "tests"),
                 begun.elapsed().as_secs(),
                 self.invalid
@@ -281,6 +290,16 @@ impl Sweep {
         self.left.len()
     }
 
+    /// Returns whether the tests of its seeds get strikes.
+    fn is_search(&self) -> bool {
+        self.guidance.is_some() && self.plan.as_ref().is_none_or(|plan| plan.searched.is_none())
+    }
+
+    /// Returns whether it is not meant to use up its seeds.
+    pub fn is_endless(&self) -> bool {
+        self.is_search() || self.plan.as_ref().is_some_and(SweepPlan::is_endless)
+    }
+
     /// Returns whether a new anomaly can keep further tests from running.
     pub fn stops_at_anomalies(&self, limits: Limits) -> bool {
         limits.fail_fast || self.max_anomalies < u32::MAX
@@ -309,62 +328,16 @@ impl Sweep {
     fn shared(&self) -> Result<Shared, HarnessError> {
         let mut shared =
             Shared { left: self.left.clone(), scenarios: self.scenarios.clone(), ..Shared::default() };
-        for line in results::read(&self.directory)?.iter().filter(|line| !self.known.excuses(line)) {
+        let results = results::read(&self.directory)?;
+        for line in results.iter().filter(|line| !self.known.excuses(line)) {
             shared.count(line);
         }
+        if let Some(SweepPlan { searched: Some(searched), shard: (_, shards), .. }) = &self.plan {
+            let seeds =
+                results.iter().filter_map(|line| results::seed(&line.test)?.checked_sub(searched.first_seed));
+            shared.searched = seeds.max().map_or(0, |last| last / shards + 1) as usize;
+        }
         Ok(shared)
-    }
-
-    /// Runs the tests in threads, and returns the state in which they end.
-    fn run_here(
-        &self,
-        limits: Limits,
-        stop: &AtomicBool,
-        listener: &dyn Listener,
-    ) -> Result<Shared, HarnessError> {
-        let are_isolated = self.specs.values().flatten().all(|spec| spec.on.properties().runs_in_parallel);
-        let threads = parallel::job_count(limits.jobs, are_isolated);
-
-        let begun = Instant::now();
-        let shared = Mutex::new(self.shared()?);
-
-        // A search needs no particular test, so a slow test must not keep it far beyond its budget. Its tests
-        // end with `halt`, which this thread sets when they are overdue, or after a signal.
-        let search_budget = if self.guidance.is_some() { limits.time_budget } else { None };
-        let halt = AtomicBool::new(false);
-        let stop_of_tests = if search_budget.is_some() { &halt } else { stop };
-
-        thread::scope(|scope| {
-            let tests =
-                scope.spawn(|| self.run_tests(threads, limits, &shared, begun, stop_of_tests, listener));
-            let Some(budget) = search_budget else { return };
-            let mut has_announced_wait = false;
-            while !tests.is_finished() {
-                let done = shared.lock().done;
-                if done == 0 && begun.elapsed() > budget && !has_announced_wait {
-                    listener.warning(
-                        "the time budget is used up, but the search waits until its first run has ended. \
-                         Give it a longer --time-budget",
-                    );
-                    has_announced_wait = true;
-                }
-
-                let is_late = guided::is_overdue(begun.elapsed(), budget, done, threads);
-                if is_late {
-                    listener.warning(
-                        "runs that have far outlasted the time budget are ended, and get no verdict",
-                    );
-                }
-                if is_late || stop.load(Ordering::Relaxed) {
-                    halt.store(true, Ordering::Relaxed);
-                    return;
-                }
-                thread::sleep(WATCH_INTERVAL);
-            }
-        });
-
-        listener.status("");
-        Ok(shared.into_inner())
     }
 
     /// Collects all results after the tests have ended in this state.
@@ -383,86 +356,8 @@ impl Sweep {
         Ok(Outcome { is_interrupted, results, left: left.len(), failure })
     }
 
-    /// Runs tests in this number of threads until none is left, or the sweep is over.
-    ///
-    /// The runs for open promises come after the tests of the seeds, which mostly make them needless. A time
-    /// budget could end the sweep before that, so with one they come early.
-    fn run_tests(
-        &self,
-        threads: usize,
-        limits: Limits,
-        shared: &Mutex<Shared>,
-        begun: Instant,
-        stop: &AtomicBool,
-        listener: &dyn Listener,
-    ) {
-        let workers = Workers::Threads(threads.min(self.left.len() + self.added_specs.len()));
-        let run = |test: NumberedTest| {
-            let result = self.test(test.number, &test.words, stop, listener);
-
-            let mut state = shared.lock();
-            self.finish(&mut state, test, result, stop.load(Ordering::Relaxed));
-            listener.status(&state.progress(self, begun, limits.time_budget));
-        };
-
-        let early = Limits {
-            time_budget: limits.time_budget.map(|budget| budget.mul_f64(SHARE_BEFORE_ADDED_RUNS)),
-            ..limits
-        };
-        let tests = iter::from_fn(|| self.next_test(&mut shared.lock(), early, begun, stop));
-        parallel::run_each(workers, tests, run);
-
-        for _ in 0..crate::classics::ATTEMPTS {
-            let added = self.runs_for_open_promises(&shared.lock(), limits);
-            match added {
-                Ok(runs) if runs.is_empty() => break,
-                Ok(runs) => {
-                    let runs =
-                        runs.into_iter().take_while(|_| !self.is_over(&shared.lock(), limits, begun, stop));
-                    parallel::run_each(workers, runs, run);
-                }
-                Err(error) => shared.lock().fail(error),
-            }
-        }
-
-        let tests = iter::from_fn(|| self.next_test(&mut shared.lock(), limits, begun, stop));
-        parallel::run_each(workers, tests, run);
-    }
-
-    /// Returns whether no further run may begin.
-    fn is_over(&self, state: &Shared, limits: Limits, begun: Instant, stop: &AtomicBool) -> bool {
-        // A search would spend its whole budget on a system that never starts.
-        let is_hopeless = self.guidance.is_some()
-            && state.errors > 0
-            && state.errors == state.done
-            && state.errors >= ERRORS_PER_COMBINATION * self.specs.len();
-        stop.load(Ordering::Relaxed)
-            || is_hopeless
-            || state.failure.is_some()
-            || (limits.fail_fast && state.invalid > 0)
-            || (state.has_begun && limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget))
-    }
-
-    /// Takes the next test; `None` if none is left, or the sweep is over.
-    fn next_test(
-        &self,
-        state: &mut Shared,
-        limits: Limits,
-        begun: Instant,
-        stop: &AtomicBool,
-    ) -> Option<NumberedTest> {
-        if self.is_over(state, limits, begun, stop) {
-            return None;
-        }
-        state.has_begun = true;
-        if let Some(guidance) = &self.guidance {
-            guidance.balance(state, self.specs.len(), self.max_anomalies);
-        }
-        state.next_scenario(self.max_anomalies).or_else(|| state.next(self.max_anomalies))
-    }
-
     /// Records the result of a test, or leaves the test for later if there is none. `is_stopped` says whether
-    /// a signal has ended the sweep.
+    /// a signal or the time budget has ended the sweep.
     fn finish(
         &self,
         state: &mut Shared,
@@ -471,15 +366,15 @@ impl Sweep {
         is_stopped: bool,
     ) {
         match result {
-            // Ctrl-C also ends the tests in progress. They run again later, but real processes may not repeat
+            // That also ends the tests in progress. They run again later, but real processes may not repeat
             // an anomaly.
             Ok(line) if is_stopped && line.verdict != Conclusion::Invalid => self.put_back(state, test),
             Ok(line) => {
+                state.done += usize::from(line.is_of_seed());
+                state.others_done += usize::from(!line.is_of_seed());
                 if line.classic.is_some() {
                     state.scenarios.count(&line);
-                    state.scenarios_done += 1;
                 } else {
-                    state.done += usize::from(line.is_of_seed());
                     state.errors += usize::from(line.is_error());
                 }
                 if self.known.excuses(&line) {
@@ -501,15 +396,9 @@ impl Sweep {
 
     /// Counts a test as not run. An added run without a result is due again when the sweep is continued.
     fn put_back(&self, state: &mut Shared, test: NumberedTest) {
-        if !self.is_added(&test.words) {
+        if test.number < self.first_added {
             state.left.push_back(test);
         }
-    }
-
-    /// Returns whether the sweep has added a test to those of its seeds.
-    fn is_added(&self, test: &[String]) -> bool {
-        self.added_specs.contains_key(&interruptions::operation_test(test))
-            && !self.specs.contains_key(results::combination(test))
     }
 
     /// Returns the test with this number and these arguments, whose passwords may be hidden. It has a store
@@ -546,21 +435,21 @@ impl Sweep {
     /// Runs one test.
     fn test(
         &self,
-        number: usize,
-        test: &[String],
+        NumberedTest { number, words: test }: &NumberedTest,
         stop: &AtomicBool,
         listener: &dyn Listener,
     ) -> Result<TestLine, HarnessError> {
-        let spec = self.spec(number, test)?;
+        let spec = self.spec(*number, test)?;
         if self.scenarios.contains(&interruptions::operation_test(test)) {
             return classics::run(test, spec, stop, listener);
         }
         let begun = Instant::now();
-        let is_added = self.is_added(test);
+        let is_added = *number >= self.first_added;
         if let Some(guidance) = &self.guidance
-            && !is_added
+            && (*number >= FIRST_SEARCHED || self.is_search() && !is_added)
         {
-            return guidance.test(test, spec, stop, listener);
+            let line = guidance.test(test, spec, stop, listener)?;
+            return Ok(TestLine { is_added, is_optional: is_added, ..line });
         }
 
         let preview = one_test::preview(&spec, stop);
@@ -588,7 +477,7 @@ impl Sweep {
 
 /// Returns the record of a test with these arguments, which has ended after this time.
 fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) -> TestLine {
-    let Ended { verdict, reason, error, run, assertions, reach, signs, .. } = ended;
+    let Ended { verdict, reason, error, run, assertions, reach, signs, work, .. } = ended;
     // Advice follows on other lines.
     let error = error.and_then(|error| error.lines().next().map(str::to_owned));
 
@@ -602,12 +491,14 @@ fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) ->
         reach,
         signs,
         seconds: time.as_secs_f64(),
+        work,
         strikes: Vec::new(),
         learned: Vec::new(),
         baseline: None,
         has_killed_first_start: false,
         classic: None,
         is_added: false,
+        is_optional: false,
     }
 }
 

@@ -15,6 +15,7 @@ use runner::spec::{TestSpec, passwords, programs};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 /// The largest number of tests.
 const MAX_TESTS: u64 = 10_000_000;
@@ -32,6 +33,12 @@ pub struct SweepPlan {
     /// For a search, the name of its file in a corpus.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub search: Option<String>,
+    /// The search that is a part of a sweep.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub searched: Option<Searched>,
+    /// The time budget of a sweep that has more seeds than it can run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_budget: Option<Duration>,
     /// The classic scenarios that run beside the tests of the seeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scenarios: Vec<SystemScenarios>,
@@ -41,6 +48,15 @@ pub struct SweepPlan {
     /// The workloads and classic scenarios of the systems that are no promises of this sweep.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<LeftOut>,
+}
+
+/// A search within a sweep.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Searched {
+    /// The name of its file in a corpus.
+    pub name: String,
+    /// It lies above the seeds of the sweep, and above those in the corpus.
+    pub first_seed: u64,
 }
 
 /// The seeds and combinations of tests of a sweep, as in the file of `--combinations`.
@@ -76,7 +92,7 @@ pub struct Combination {
 /// The test of each combination by its arguments, or why they are refused.
 pub type Specs = BTreeMap<Vec<String>, Result<TestSpec, HarnessError>>;
 
-fn default_seeds() -> String {
+pub fn default_seeds() -> String {
     "100".to_owned()
 }
 
@@ -88,10 +104,22 @@ impl SweepPlan {
             shard: (0, 1),
             max_anomalies: None,
             search: None,
+            searched: None,
+            time_budget: None,
             scenarios: Vec::new(),
             guarantees: Vec::new(),
             left_out: Vec::new(),
         }
+    }
+
+    /// Returns whether it is not meant to use up its seeds.
+    pub fn is_endless(&self) -> bool {
+        self.search.is_some() || self.time_budget.is_some()
+    }
+
+    /// Returns the name of its file in a corpus, if it is a search or has one.
+    pub fn name_in_corpus(&self) -> Option<&str> {
+        self.search.as_deref().or(self.searched.as_ref().map(|searched| searched.name.as_str()))
     }
 
     /// Returns the plan as it is stored. A sweep that is resumed takes its passwords from the environment.

@@ -125,9 +125,9 @@ impl<'r> Evidence<'r> {
         (index as u64).checked_rem(parts) == Some(part)
     }
 
-    /// Returns the results without those of classic scenarios.
+    /// Returns the results without those of classic scenarios and of other optional runs.
     fn tests(&self) -> impl Iterator<Item = &'r TestLine> + use<'r> {
-        self.results.iter().filter(|line| line.classic.is_none())
+        self.results.iter().filter(|line| line.classic.is_none() && !line.is_optional)
     }
 
     /// Adds the promise that each run passes.

@@ -41,6 +41,9 @@ pub struct TestLine {
     pub signs: Signs,
     /// How long the test took, in seconds.
     pub seconds: f64,
+    /// The [work](crate::work) of a simulated test that has just ended.
+    #[serde(skip)]
+    pub work: Option<std::time::Duration>,
     /// The strikes that a search has added to the test, unless it is valid. Its seed is that of `subject`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub strikes: Vec<String>,
@@ -56,9 +59,13 @@ pub struct TestLine {
     /// The classic scenario or its variation, if the sweep has added this run to the tests of its seeds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub classic: Option<String>,
-    /// Whether it is the plain test of a guarantee, which the sweep has added to the tests of its seeds.
+    /// Whether it is another run that the sweep has added to the tests of its seeds, such as the plain test of
+    /// a guarantee.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_added: bool,
+    /// Whether that run counts only if it fails, as those of a search within a sweep do.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_optional: bool,
 }
 
 /// What a test has tested.
@@ -97,12 +104,14 @@ impl TestLine {
             reach: Reach::default(),
             signs: Signs::default(),
             seconds: 0.1,
+            work: None,
             strikes: Vec::new(),
             learned: Vec::new(),
             baseline: None,
             has_killed_first_start: false,
             classic: None,
             is_added: false,
+            is_optional: false,
         }
     }
 
@@ -140,7 +149,7 @@ impl TestLine {
     /// Returns whether its sweep needs it to pass. A run of a scenario need not come about, because another
     /// seed may make up for it.
     pub fn counts(&self) -> bool {
-        self.classic.is_none() || self.verdict > Conclusion::Unknown
+        self.classic.is_none() && !self.is_optional || self.verdict > Conclusion::Unknown
     }
 
     /// Returns whether the harness failed, so that the test has no verdict.

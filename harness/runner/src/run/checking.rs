@@ -145,6 +145,7 @@ fn too_slow(context: &Context, calls: u64) -> Option<String> {
         && context.spec().operations.is_none()
         && context.spec().scenario.is_none()
         && has_rate
+        && !context.resolved.has_aimed_load(&context.faults)
     {
         Some(format!(
             "only {reached:.0} of {rate} operations per second were sent, because all {clients} clients waited for \

@@ -62,7 +62,7 @@ impl Deployed {
 
     /// Makes the run leave the links `latest` as they are.
     #[must_use]
-    pub(super) fn one_of_many(mut self) -> Deployed {
+    pub fn one_of_many(mut self) -> Deployed {
         self.context.purpose.is_one_of_many = true;
         self
     }

@@ -323,6 +323,16 @@ impl TestSpec {
         if self.rate > 0.0 { Some(self.rate) } else { None }
     }
 
+    /// Returns whether the user, a preset or a swarm has chosen the rate.
+    pub fn has_chosen_rate(&self) -> bool {
+        self.rate != DEFAULT_RATE || self.chosen_defaults.rate
+    }
+
+    /// Returns whether its nodes are servers in the simulator. The target must have been fitted to the system.
+    pub fn has_simulated_servers(&self) -> bool {
+        self.on.properties().disks == Disks::Traced && !self.on.properties().is_simulated
+    }
+
     /// Returns whether there is an option for the keys, the transactions or the locks of generated
     /// operations.
     pub fn shapes_operations(&self) -> bool {

@@ -39,6 +39,9 @@ const SENSITIVE_WORKLOADS: [&str; 4] = ["register", "append", "list", "commit"];
 /// Further turns for the workloads whose anomalies depend on timing. A mistake in a data type shows in almost
 /// any run of its workload.
 const FURTHER_TURNS: [&str; 3] = ["lock", "election", "lock"];
+/// Simulated servers get few calls in quiet times. One seed in so many has the full rate throughout, for bugs
+/// that need much data or load.
+const SEEDS_PER_FULL_LOAD: u64 = 16;
 /// The settings of protocols; an empty value leaves the default.
 const SIMULATED_SETTINGS: [(&str, &[&str]); 3] = [
     ("election_timeout", &["", "30ms", "40ms", "80ms"]),
@@ -94,6 +97,9 @@ pub fn draw(spec: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
         delay_threads: spec.delay_threads || delay_threads,
         ..spec
     };
+    if drawn.has_simulated_servers() && !drawn.has_chosen_rate() && seed % SEEDS_PER_FULL_LOAD == 8 {
+        drawn.chosen_defaults.rate = true;
+    }
     if let (Target::Sim(options), SystemSpec::Protocol(_)) = (&mut drawn.on, system) {
         // With retries, each snapshot has the last results of all clients, and takes long.
         let least = if drawn.retry { 40 } else { 1 };
@@ -133,8 +139,7 @@ fn for_strikes(mut spec: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     // held.
     spec.late_answers.get_or_insert(Duration::from_secs(2));
 
-    let is_rate_chosen = spec.rate != DEFAULT_RATE || spec.chosen_defaults.rate;
-    if !is_rate_chosen && !scenario_sets(system, "rate") {
+    if !spec.has_chosen_rate() && !scenario_sets(system, "rate") {
         spec.rate = Rng::new(seed).split("rate of strikes").pick(&RATES).copied().unwrap_or(DEFAULT_RATE);
     }
     let is_time_limit_chosen = spec.time_limit != DEFAULT_TIME_LIMIT || spec.chosen_defaults.time_limit;

@@ -1,6 +1,5 @@
 //! The layout of the help: commands in groups, and a `-h` of each that fits on a screen.
 
-use super::of_runs::AUTO_SEEDS;
 use clap::{Arg, Command};
 use std::fmt::Write as _;
 
@@ -126,10 +125,10 @@ fn with_search_defaults(command: Command) -> Command {
         return command;
     }
     command.mut_args(|option| match option.get_id().as_str() {
-        "seeds" => option
-            .default_value(AUTO_SEEDS)
-            .help("Seeds: a number of them, a range, or auto for those after the corpus"),
-        "time_budget" => option.help("Start no test after this time [default: 10m, or none with --seeds]"),
+        "seeds" => option.help("Seeds: a number of them, a range, or auto for those after the corpus"),
+        "time_budget" => {
+            option.help("End after this time, shrinking included [default: 10m, or none with --seeds]")
+        }
         "jobs" => option.help("Number of tests at the same time [default: one per CPU]"),
         _ => option,
     })

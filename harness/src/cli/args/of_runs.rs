@@ -139,7 +139,7 @@ pub struct ShrinkArgs {
     /// Run directory, or a file bug.tribunal that `tribunal shrink` wrote
     #[arg(value_name = "RUN")]
     pub run: PathBuf,
-    /// Time limit; after it the smallest run so far is the result [default: 5m; 15m for runs in virtual
+    /// End after this time, with the smallest run so far as the result [default: 5m; 15m for runs in virtual
     /// machines; in the simulator, a fixed amount of work]
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION")]
     pub time_budget: Option<Duration>,
@@ -178,8 +178,8 @@ pub struct SweepArgs {
     /// have the bug]
     #[arg(required_unless_present_any = ["suite", "resume", "bug"], value_name = "SYSTEM")]
     pub systems: Vec<String>,
-    /// Seeds: a number of them, or a range such as 1001-2000
-    #[arg(long, default_value = "100", value_name = "SEEDS")]
+    /// Seeds: a number of them, a range such as 1001-2000, or auto for 100 or as many as fit --time-budget
+    #[arg(long, default_value = AUTO_SEEDS, value_name = "SEEDS")]
     pub seeds: String,
     /// Workloads [default: that of each system]
     #[arg(long, short, value_name = "NAMES", value_delimiter = ',')]
@@ -198,8 +198,7 @@ pub struct SweepArgs {
     /// Number of tests at the same time [default: one per CPU with --on sim or vm, else 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
-    /// Start no test after this time; tests in progress are completed. --time-limit is the length of each
-    /// test
+    /// End after this time, shrinking included. --time-limit is the length of each test
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION")]
     pub time_budget: Option<Duration>,
     /// Start no test after the first anomaly
@@ -284,7 +283,7 @@ pub struct CorpusArgs {
     pub corpus: Option<PathBuf>,
 }
 
-/// The seeds of a search that follow those in its corpus.
+/// The seeds that a sweep or a search chooses itself.
 pub const AUTO_SEEDS: &str = "auto";
 
 const KUBERNETES: &str = "Kubernetes";

@@ -8,6 +8,7 @@ use signal_hook::iterator::Signals;
 use std::io::{self, IsTerminal, stdin};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use std::{process, thread};
 
 static STOP: OnceLock<Arc<AtomicBool>> = OnceLock::new();
@@ -19,6 +20,16 @@ const SIGNAL_EXIT_BASE: i32 = 128;
 /// of this process share it.
 pub fn stop_flag() -> Result<Arc<AtomicBool>, HarnessError> {
     install().map_err(not_installed)
+}
+
+/// Makes the flag of [`stop_flag`] true after this time.
+pub fn stop_after(time: Duration) -> Result<(), HarnessError> {
+    let stop = stop_flag()?;
+    thread::spawn(move || {
+        thread::sleep(time);
+        stop.store(true, Ordering::Relaxed);
+    });
+    Ok(())
 }
 
 fn not_installed(error: io::Error) -> HarnessError {

@@ -9,6 +9,7 @@
 //! names such as `own_step`, "own" means a custom fault of the definition.
 
 mod commands;
+mod status_connections;
 
 use crate::command;
 use crate::commands::remote::ControlRequest;
@@ -30,6 +31,7 @@ use linux::virtual_time::is_inside;
 use parking_lot::Mutex;
 use regex::bytes::Regex;
 use serde::de::DeserializeOwned;
+use status_connections::StatusConnections;
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::io;
@@ -77,6 +79,7 @@ pub struct DefinedSystem {
     faults: BTreeMap<String, Arc<FaultState>>,
     /// What real nodes have written outside their data directories.
     outside: Arc<Mutex<Findings>>,
+    status_connections: Arc<StatusConnections>,
     /// Whether the supervisors run the commands of a scenario, and how many orders they have got.
     takes_orders: bool,
     orders: AtomicU64,
@@ -140,6 +143,7 @@ impl DefinedSystem {
             changes: Mutex::default(),
             faults,
             outside: Arc::default(),
+            status_connections: Arc::default(),
             takes_orders: false,
             orders: AtomicU64::new(0),
         })
@@ -530,9 +534,9 @@ impl System for DefinedSystem {
             return self.probe_status(address);
         }
         let findings = Arc::clone(&self.outside);
+        let connections = Arc::clone(&self.status_connections);
         Box::pin(async move {
-            let stream = TcpStream::connect(address).await.ok()?;
-            let line = BufReader::new(stream).lines().next_line().await.ok()??;
+            let line = connections.request(address).await?;
             let SupervisorStatus { reading, clocks, outside } = serde_json::from_str(&line).ok()?;
             if let Some(report) = outside {
                 findings.lock().add(report);

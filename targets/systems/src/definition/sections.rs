@@ -88,6 +88,8 @@ pub struct ClusterDefinition {
     /// The check that succeeds on a node while it is the leader. Without it, no fault can select the leader.
     #[serde(default, deserialize_with = "Probe::read")]
     pub leader: Option<Probe>,
+    /// Whether another node takes over by itself when the leader fails; it does if this is not set.
+    pub failover: Option<bool>,
     /// The time limit for the start of a node, in seconds; 30 if not set.
     #[serde(default, deserialize_with = "typed::optional_number")]
     pub start_seconds: Option<u64>,

@@ -1,15 +1,17 @@
 //! The control port of a supervisor. Each connection first gets a line with the status of the node. The
-//! harness may then send one [`ControlRequest`], as a line of JSON.
+//! harness may then send one [`ControlRequest`], as a line of JSON. In the simulator it may instead send empty
+//! lines, each of which gets the status again.
 
 use super::SupervisorStatus;
 use super::members::Administrator;
 use crate::commands::program::{self, Parent, Report};
 use crate::commands::remote::{ControlRequest, Key, Order};
 use crate::drivers::is_open;
+use linux::virtual_time::is_inside;
 use node::Lease;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
 use std::sync::{Arc, OnceLock, mpsc};
@@ -32,8 +34,8 @@ pub struct ControlPort {
     services: Arc<Services>,
 }
 
-#[derive(Default)]
 struct Services {
+    lease: Lease,
     /// `None` until the node is ready.
     status: Mutex<Option<StatusSource>>,
     administrator: OnceLock<Administrator>,
@@ -72,21 +74,21 @@ impl ControlPort {
     ) -> io::Result<ControlPort> {
         let listener = TcpListener::bind(address)?;
         let has_requests = has_members || orders.is_some();
-        let services = Arc::new(Services { orders, ..Services::default() });
+        let services =
+            Arc::new(Services { lease, status: Mutex::default(), administrator: OnceLock::new(), orders });
         let port = ControlPort { address: listener.local_addr()?, services: Arc::clone(&services) };
         let requests = if has_requests { Some(answer_requests(Arc::clone(&services))?) } else { None };
 
         thread::spawn(move || {
-            for stream in listener.incoming() {
-                let status = services.status.lock().as_mut().map(|source| {
-                    lease.renew();
-                    source()
-                });
-                let line = serde_json::to_string(&status).unwrap_or_default() + "\n";
+            for stream in listener.incoming().flatten() {
                 // The harness may have stopped waiting.
-                let Ok(mut stream) = stream else { continue };
-                let sent = stream.write_all(line.as_bytes());
-                if let (Ok(()), Some(requests)) = (sent, &requests) {
+                if services.send_status(&stream).is_err() {
+                    continue;
+                }
+                if is_inside() {
+                    let (services, requests) = (Arc::clone(&services), requests.clone());
+                    thread::spawn(move || services.repeat_status(stream, requests.as_ref()));
+                } else if let Some(requests) = &requests {
                     // The receiver lives as long as this process.
                     let _sent = requests.send(stream);
                 }
@@ -122,6 +124,32 @@ fn answer_requests(services: Arc<Services>) -> io::Result<UnboundedSender<TcpStr
 }
 
 impl Services {
+    fn send_status(&self, mut stream: &TcpStream) -> io::Result<()> {
+        let status = self.status.lock().as_mut().map(|source| {
+            self.lease.renew();
+            source()
+        });
+        stream.write_all((serde_json::to_string(&status)? + "\n").as_bytes())
+    }
+
+    /// Sends the status for each empty line on a connection. One with a request is passed on to `requests`.
+    fn repeat_status(
+        &self,
+        stream: TcpStream,
+        requests: Option<&UnboundedSender<TcpStream>>,
+    ) -> io::Result<()> {
+        let mut byte = [0];
+        stream.peek(&mut byte)?;
+        if byte == *b"\n" {
+            while (&stream).read(&mut byte)? > 0 {
+                self.send_status(&stream)?;
+            }
+        } else if let Some(requests) = requests {
+            let _sent = requests.send(stream);
+        }
+        Ok(())
+    }
+
     /// Answers the request on a connection, if there is one: most connections only receive the node's status.
     async fn respond(&self, stream: TcpStream) -> io::Result<()> {
         stream.set_nonblocking(true)?;

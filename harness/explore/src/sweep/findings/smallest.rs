@@ -140,7 +140,7 @@ impl Sweep {
         let rest = if is_unfinished { " (unfinished, `tribunal shrink` goes on)" } else { "" };
         let size = format!("{}{rest}", search.best);
         let mut result = search.finish(&mut Silent).ok()?;
-        result.write().ok()?;
+        result.write_with(stop, |_| {}).ok()?;
         Portable::write(&result.run_directory, &result.test.spec.system).ok()?;
 
         // Derive the needs from the faults that remain. They count only if the smallest run still has the

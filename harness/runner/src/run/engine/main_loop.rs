@@ -147,7 +147,7 @@ impl Engine<'_> {
         }
         let homes = if phase == Phase::Main { Vec::new() } else { self.state.clients.homes() };
         let is_stopped = phase == Phase::Main && self.state.requests.is_load_stopped;
-        while !self.state.clients.free.is_empty() && self.state.service.calls_left != Some(0) && !is_stopped {
+        while self.state.may_call() && !is_stopped {
             let context = Context {
                 now: self.state.now(),
                 free: &self.state.clients.free,
@@ -160,7 +160,8 @@ impl Engine<'_> {
                 _ => self.workload.finale.next(&context),
             };
             let GeneratorStep::Call { process, call, node } = step else { return Ok(step) };
-            if let Some(calls_left) = &mut self.state.service.calls_left {
+            let State { service, requests, .. } = &mut self.state;
+            for calls_left in [&mut service.calls_left, &mut requests.allowed_calls].into_iter().flatten() {
                 *calls_left -= 1;
             }
 

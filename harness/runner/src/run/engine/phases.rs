@@ -78,6 +78,7 @@ impl Engine<'_> {
         self.overtime(&mut executor)?;
 
         self.state.service.calls_left = None;
+        self.state.requests.allowed_calls = None;
         self.notify(&Notice::PlanEnds)?;
         self.record_steps(executor.end())?;
         self.notify(&Notice::StepsTaken(&executor))?;

@@ -46,6 +46,8 @@ pub struct Requests {
     pub wake_up: Time,
     /// Whether the workload makes no calls in the main phase until this changes.
     pub is_load_stopped: bool,
+    /// How many calls the workload may make until a part allows more; `None` for any number.
+    pub allowed_calls: Option<u32>,
 }
 
 /// How the run waits until its system serves. `parts/service.rs` decides that.
@@ -103,6 +105,7 @@ impl<'r> State<'r> {
                 notes: Vec::new(),
                 wake_up: Time::NEVER,
                 is_load_stopped: false,
+                allowed_calls: None,
             },
             service: Service::default(),
             stop,
@@ -117,6 +120,13 @@ impl<'r> State<'r> {
     /// Returns the current time as plans count it: from the beginning of the main phase.
     pub fn plan_time(&self, executor: &Executor) -> Time {
         Time::ZERO + self.now().since(executor.start_time())
+    }
+
+    /// Returns whether the workload may make another call.
+    pub fn may_call(&self) -> bool {
+        !self.clients.free.is_empty()
+            && self.service.calls_left != Some(0)
+            && self.requests.allowed_calls != Some(0)
     }
 
     pub fn is_interrupted(&self) -> bool {

@@ -1,6 +1,7 @@
 //! The features of a run, each as a [`Part`](super::engine::Part) of its engine.
 
 pub mod acknowledgements;
+pub mod aimed_load;
 pub mod branch_points;
 pub mod by_hand;
 pub mod early_end;

@@ -7,6 +7,7 @@ use crate::check::scenario::{self, Course};
 use crate::check::stalls::Watch;
 use crate::run::engine::{Clients, EndReason, Engine, EventStore, Journal, Part, RunConfig, State};
 use crate::run::parts::acknowledgements::{Acknowledgements, Writes};
+use crate::run::parts::aimed_load::AimedLoad;
 use crate::run::parts::branch_points::{BranchPoint, BranchPoints};
 use crate::run::parts::by_hand::ByHand;
 use crate::run::parts::early_end::{EndOnFlag, EndWithWorkload};
@@ -119,6 +120,9 @@ impl Resolved {
         if let Some(interruptions) = self.interruptions() {
             parts.push(Box::new(interruptions));
         }
+        if self.has_aimed_load(faults) {
+            parts.push(Box::new(AimedLoad::new(rng.split("load"))));
+        }
         if let Some(flag) = recording.stop_main {
             parts.push(Box::new(EndOnFlag(flag)));
         }
@@ -171,6 +175,19 @@ impl Resolved {
             directory.write_json(scenario::FILE, &course)?;
         }
         Ok(Executed { end, course, explored: places.explored, watch })
+    }
+
+    /// Returns whether the clients make few calls except at faults: if the nodes are simulated servers, and
+    /// nothing else decides how many calls there are.
+    pub fn has_aimed_load(&self, faults: &PlannedFaults) -> bool {
+        let spec = &self.test.spec;
+        let draws_calls = spec.operations.is_none()
+            && self.scenario.is_none()
+            && !self.application.own_model
+            && self.workload.name != workloads::own::NONE;
+        // A strike needs calls at a moment that is not known beforehand.
+        let has_timed_faults = !faults.kinds.is_empty() && spec.strikes.is_empty();
+        spec.has_simulated_servers() && !spec.has_chosen_rate() && draws_calls && has_timed_faults
     }
 
     fn clients(&self, cluster: &dyn Cluster, rng: &Rng) -> Clients {

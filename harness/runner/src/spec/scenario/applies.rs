@@ -171,6 +171,11 @@ fn check_family(family: Family, system: &SystemSpec) -> Result<(), String> {
         (Family::Consensus, SystemSpec::Protocol(_)) if name == "sharded" => {
             Err(format!("{name} has a leader for each shard"))
         }
+        (Family::Consensus, SystemSpec::Defined(definition))
+            if definition.cluster.failover == Some(false) =>
+        {
+            Err(format!("{name} does not fail over"))
+        }
         (Family::Consensus, _) if has_elected_leaders(system) => Ok(()),
         (Family::Consensus, SystemSpec::Protocol(_)) => Err(format!("{name} elects no leader")),
         (Family::Consensus, SystemSpec::Defined(definition)) if definition.speaks_maelstrom() => {

@@ -8,6 +8,7 @@
 //! of threads.
 
 pub mod channel;
+pub mod counter_mode;
 pub mod filter;
 pub mod instructions;
 pub mod launch;

@@ -23,6 +23,7 @@ use super::recording::Recording;
 use super::schedule::order::Delays;
 use super::setups::record::Record;
 use super::storage::OutsideFiles;
+use super::trace::counter_mode::FaultingCounter;
 use super::trace::launch::Interior;
 use super::trace::node_view::Installation;
 use super::trace::tracee::Tracee;
@@ -264,6 +265,7 @@ impl World {
     /// # Errors
     /// If a program does something that cannot be followed: which one, and what.
     pub fn advance(&mut self, output: &mut Output) -> Result<Option<ExitStatus>, String> {
+        let _faulting = FaultingCounter::begin();
         for _ in 0..STEPS {
             if let Some(pending) = self.pending_setup.take() {
                 self.continue_setup(pending);
