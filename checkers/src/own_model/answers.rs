@@ -1,13 +1,16 @@
-//! Decides whether a serial order explains the statuses of a *pair*: two requests that one name space, the
+//! Decides whether a serial order explains the answers to a *pair*: two requests that one name space, the
 //! *subject*, got at once. Its *twins* are name spaces that got them one after the other.
 //!
-//! If both requests succeed, although the second is refused in each serial order, something was used twice,
-//! such as a coupon. Two acknowledged deletions, or creations that leave one object, are only noted, and so
-//! is an internal error that no serial order has.
+//! If each request is answered as if it came first, although the second gets another answer in each serial
+//! order, something was used twice, such as a coupon. That other answer may be a refusal, or a success whose
+//! body says no. Two deletions, or two creations of one and the same object, are only noted, and so is an
+//! internal error that no serial order has. A request that is only queued has not succeeded yet.
 
+use super::fields::leaves;
 use super::pairs::{MAX_SPACES, TWINS, has_order};
 use super::space::are_alike;
-use super::{Assessment, Evidence, Need, Space, Write, explanation};
+use super::{Assessment, Evidence, Need, Sent, Space, Write, explanation};
+use std::collections::BTreeMap;
 
 /// The status with which a service may refuse a request because another has its lock.
 const SERVICE_UNAVAILABLE: u16 = 503;
@@ -19,7 +22,7 @@ pub(super) struct Order<'e> {
     pub twins: Vec<&'e Space>,
 }
 
-/// What is unusual about the statuses of a subject.
+/// What is unusual about the answers of a subject.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Suspicion {
     UsedTwice,
@@ -30,6 +33,10 @@ enum Suspicion {
 
 fn is_error(write: &Write) -> bool {
     write.answer.status >= 500 && write.answer.status != SERVICE_UNAVAILABLE
+}
+
+fn is_done(write: &Write) -> bool {
+    write.answer.is_success() && !write.answer.is_queued()
 }
 
 fn is_deletion(write: &Write) -> bool {
@@ -47,47 +54,105 @@ fn is_creation(evidence: &Evidence, write: &Write) -> bool {
 /// Returns whether the first request of a twin has succeeded, and the second was refused. If the first is
 /// refused too, the cause is not the pair.
 fn refuses_second(twin: &Space) -> bool {
-    matches!(&twin.pair[..], [first, second] if first.answer.is_success() && (400..500).contains(&second.answer.status))
+    matches!(&twin.pair[..], [first, second] if first.answer.is_success() && !second.answer.is_success())
 }
 
-/// Returns what is suspicious about the statuses of a subject, with the twins of each order. Returns `None`
-/// if nothing is, or if a twin dismisses the suspicion: an internal error by having one too, and two
-/// successes by any other result than a success followed by a refusal.
+/// Returns the status, the target of a redirect and the fields of an answer in a space, by their paths.
+fn parts_of(evidence: &Evidence, space: &Space, write: &Write) -> BTreeMap<String, String> {
+    let mut parts = leaves(&space.with_symbols(&write.answer.body), &evidence.outline.ignore);
+    parts.insert("status".to_owned(), write.answer.status.to_string());
+    if let Some(location) = write.answer.headers.get("location") {
+        parts.insert("location".to_owned(), space.with_symbols(location));
+    }
+    parts
+}
+
+/// Returns the parts of the answers that the twins of an order have got at this position of their pairs.
+fn parts_at(evidence: &Evidence, order: &Order<'_>, position: usize) -> Vec<BTreeMap<String, String>> {
+    order.twins.iter().map(|twin| parts_of(evidence, twin, &twin.pair[position])).collect()
+}
+
+/// Returns whether the second request of an order was answered in the subject as it is when it comes first,
+/// in a part that has another value in each twin of that order. `reverse` is the order in which it is first.
+fn is_answered_as_first(
+    evidence: &Evidence,
+    subject: &Space,
+    order: &Order<'_>,
+    reverse: &Order<'_>,
+) -> bool {
+    let observed = parts_of(evidence, subject, &subject.pair[order.indexes[1]]);
+    let as_second = parts_at(evidence, order, 1);
+    let as_first = parts_at(evidence, reverse, 0);
+    let Some(usual) = as_second.first() else { return true };
+
+    observed.keys().chain(usual.keys()).any(|path| {
+        let [value, other] = [&observed, usual].map(|parts| parts.get(path));
+        // A further twin is not worth a value that may be a generated id.
+        let may_be_id = path != "status"
+            && value.into_iter().chain(other).any(|text| text.len() > 1 && text.contains(char::is_numeric));
+        value != other
+            && as_second.iter().all(|parts| parts.get(path) == other)
+            && as_first.iter().all(|parts| parts.get(path) == value)
+            && !(as_first.is_empty() && may_be_id)
+    })
+}
+
+/// Returns whether the two successes of a subject have provably made one and the same object.
+fn makes_one_object(evidence: &Evidence, subject: &Space, orders: &[Order<'_>]) -> bool {
+    let [one, other] = &subject.pair[..] else { return false };
+    let are_equal = one.step.text == other.step.text
+        && parts_of(evidence, subject, one) == parts_of(evidence, subject, other);
+    // The second request of a serial order replaces what the first has put there.
+    let replaces = one.step.operation.starts_with("PUT ")
+        && Sent::of(&one.step.text).line == Sent::of(&other.step.text).line
+        && !orders.iter().flat_map(|order| &order.twins).any(|twin| refuses_second(twin));
+    replaces || are_equal && is_creation(evidence, one)
+}
+
+/// Returns the twins of each order of the pair of a subject.
+fn orders_of<'e>(evidence: &'e Evidence, subject: &'e Space) -> Vec<Order<'e>> {
+    let mut permutations = vec![vec![0, 1]];
+    if subject.pair[0].step.text != subject.pair[1].step.text {
+        permutations.push(vec![1, 0]);
+    }
+    let orders = permutations.into_iter().map(|indexes| {
+        let serial = evidence.serial_spaces(subject);
+        let twins = serial
+            .filter(|twin| are_alike(&twin.setup, &subject.setup) && has_order(twin, subject, &indexes));
+        Order { twins: twins.collect(), indexes }
+    });
+    orders.collect()
+}
+
+/// Returns what is suspicious about the answers of a subject, with the twins of each order. Returns `None`
+/// if nothing is, or if the twins of an order explain them.
 fn suspicion<'e>(evidence: &'e Evidence, subject: &'e Space) -> Option<(Suspicion, Vec<Order<'e>>)> {
     let [one, other] = &subject.pair[..] else { return None };
-    let suspicion = if is_error(one) || is_error(other) {
-        Suspicion::Error
-    } else if !one.answer.is_success() || !other.answer.is_success() {
+    let orders = orders_of(evidence, subject);
+    if is_error(one) || is_error(other) {
+        let mut twins = orders.iter().flat_map(|order| &order.twins);
+        return (!twins.any(|twin| twin.pair.iter().any(is_error))).then_some((Suspicion::Error, orders));
+    }
+
+    let is_ruled_out = |(order, reverse): (&Order<'_>, &Order<'_>)| {
+        order.twins.iter().all(|twin| refuses_second(twin))
+            || order.twins.iter().all(|twin| twin.pair.iter().all(is_done))
+                && is_answered_as_first(evidence, subject, order, reverse)
+    };
+    if !is_done(one) || !is_done(other) || !orders.iter().zip(orders.iter().rev()).all(is_ruled_out) {
         return None;
-    } else if is_deletion(one) && is_deletion(other) {
+    }
+    let suspicion = if is_deletion(one) && is_deletion(other) {
         Suspicion::DeletedTwice
-    } else if is_creation(evidence, one) && is_creation(evidence, other) {
+    } else if makes_one_object(evidence, subject, &orders) {
         Suspicion::CreatedTwice
     } else {
         Suspicion::UsedTwice
     };
-
-    let mut orders = Vec::new();
-    let mut permutations = vec![vec![0, 1]];
-    if one.step.text != other.step.text {
-        permutations.push(vec![1, 0]);
-    }
-    for indexes in permutations {
-        let serial = evidence.serial_spaces(subject);
-        let twins = serial
-            .filter(|twin| are_alike(&twin.setup, &subject.setup) && has_order(twin, subject, &indexes));
-        orders.push(Order { twins: twins.collect(), indexes });
-    }
-
-    let mut twins = orders.iter().flat_map(|order| &order.twins);
-    let is_dismissed = match suspicion {
-        Suspicion::Error => twins.any(|twin| twin.pair.iter().any(is_error)),
-        _ => !twins.all(|twin| refuses_second(twin)),
-    };
-    if is_dismissed { None } else { Some((suspicion, orders)) }
+    Some((suspicion, orders))
 }
 
-/// Assesses the statuses of a subject whose reads agree with a twin. Only `UsedTwice` becomes an anomaly,
+/// Assesses the answers of a subject whose reads agree with a twin. Only `UsedTwice` becomes an anomaly,
 /// once each order has `TWINS` twins. Other suspicions need one twin of each order, for `note`.
 pub(super) fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
     let Some((suspicion, orders)) = suspicion(evidence, subject) else { return Assessment::Agrees };
@@ -111,7 +176,7 @@ pub(super) fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
     }
 }
 
-/// Describes the statuses of a subject if no serial order has them, and they are no anomaly.
+/// Describes the answers of a subject if no serial order has them, and they are no anomaly.
 pub(super) fn note(evidence: &Evidence, subject: &Space) -> Option<String> {
     let (suspicion, orders) = suspicion(evidence, subject)?;
     if orders.iter().any(|order| order.twins.is_empty()) {
@@ -120,7 +185,7 @@ pub(super) fn note(evidence: &Evidence, subject: &Space) -> Option<String> {
     let what = match suspicion {
         Suspicion::UsedTwice => return None,
         Suspicion::DeletedTwice => "both deletions were acknowledged".to_owned(),
-        Suspicion::CreatedTwice => "both creations were acknowledged".to_owned(),
+        Suspicion::CreatedTwice => "both creations of one object were acknowledged".to_owned(),
         Suspicion::Error => {
             format!("status {}", subject.pair.iter().find(|write| is_error(write))?.answer.status)
         }

@@ -2,10 +2,20 @@
 
 use super::explanation::excerpt;
 use super::{Evidence, Outline, Progress};
+use history::wording::joined;
 use std::collections::BTreeMap;
 
 /// The smallest number of comparisons for a valid verdict.
 const MIN_COMPARISONS: usize = 10;
+/// The largest number of operations that one line names.
+const NAMED_OPERATIONS: usize = 8;
+
+/// Names the first of some operations, and counts the others.
+pub fn some_of(names: &[impl AsRef<str>], separator: &str) -> String {
+    let (named, others) = names.split_at(names.len().min(NAMED_OPERATIONS));
+    let named = joined(named.iter().map(AsRef::as_ref), separator);
+    if others.is_empty() { named } else { format!("{named} and {} more", others.len()) }
+}
 
 /// Returns why the run has tested too little for a valid verdict, or `None` if it has tested enough.
 pub fn why_too_little(evidence: &Evidence, decided: usize, undecided: usize) -> Option<String> {
@@ -154,7 +164,9 @@ pub fn failing(evidence: &Evidence) -> Vec<String> {
     }
 
     lines.extend(
-        unsent.into_iter().map(|(why, names)| format!("never sent, because {why}: {}", names.join(", "))),
+        unsent
+            .into_iter()
+            .map(|(why, names)| format!("never sent, because {why}: {}", some_of(&names, ", "))),
     );
     lines
 }
@@ -165,7 +177,7 @@ pub fn left_out(skipped: &BTreeMap<String, String>) -> Vec<String> {
     for (name, why) in skipped {
         by_reason.entry(why).or_default().push(name);
     }
-    by_reason.into_iter().map(|(why, names)| format!("{}: {why}", names.join(", "))).collect()
+    by_reason.into_iter().map(|(why, names)| format!("{}: {why}", some_of(&names, ", "))).collect()
 }
 
 /// Describes the writes whose effects are not compared.

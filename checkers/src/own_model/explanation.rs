@@ -57,11 +57,17 @@ pub fn of_answers(
     let reads: Vec<&Write> = look.and_then(|look| look.reads.first()).into_iter().collect();
 
     let mut story = as_http(subject) + &script::of(evidence, subject, &[], false);
-    story += "\nBoth requests have succeeded, but each serial order refuses the second:";
+    let mut twins = orders.iter().flat_map(|order| &order.twins);
+    story += if twins.any(|twin| twin.pair.iter().all(|write| write.answer.is_success())) {
+        "\nEach request was answered as if it came first, but in each serial order the second gets another answer:"
+    } else {
+        "\nBoth requests have succeeded, but each serial order refuses the second:"
+    };
     for order in orders {
         let Some([first, second]) = order.twins.first().map(|twin| &twin.pair[..]) else { continue };
         let label = if order.indexes[0] == 0 { "A, then B" } else { "B, then A" };
-        let refusal = excerpt(&second.answer.body);
+        let location = second.answer.headers.get("location").map_or("", String::as_str);
+        let refusal = excerpt(&format!("{location} {}", second.answer.body));
         let _ = write!(
             story,
             "\n    {label:12} {}, then {} {refusal}",

@@ -55,6 +55,12 @@ impl Difference {
         earlier.is_some() && later > earlier
     }
 
+    /// Returns whether the field is one flag or word in both looks, such as `true` and `false`.
+    pub fn is_of_flag(&self) -> bool {
+        let is_flag = |value: &String| value != "null" && value.chars().all(char::is_alphabetic);
+        self.values.iter().all(|values| matches!(&values[..], [value] if is_flag(value)))
+    }
+
     /// Returns whether a number has grown or shrunk by one.
     pub fn is_step(&self) -> bool {
         let [one, other] = self
@@ -126,6 +132,34 @@ fn labelled_numbers(text: &str) -> BTreeMap<&str, Vec<&str>> {
 
 fn body_of(read: &Read) -> Json {
     serde_json::from_str(&read.answer.body).unwrap_or_else(|_| Json::from(&*read.answer.body))
+}
+
+/// Returns the values in the answer to a write by their paths, without times and `ignored` fields. A list
+/// has only its length, because its order may vary.
+pub fn leaves(body: &str, ignored: &[String]) -> BTreeMap<String, String> {
+    let mut leaves = BTreeMap::new();
+    let mut open = vec![(String::new(), serde_json::from_str(body).unwrap_or_else(|_| Json::from(body)))];
+    while let Some((path, value)) = open.pop() {
+        let text = match value {
+            _ if is_ignored(ignored, &path) => continue,
+            Json::Object(fields) => {
+                open.extend(fields.into_iter().map(|(key, field)| (format!("{path}.{key}"), field)));
+                continue;
+            }
+            Json::Array(elements) => format!("a list of {}", elements.len()),
+            Json::String(text) => text,
+            other => other.to_string(),
+        };
+        let text = if is_time(&text) { "(a time)".to_owned() } else { text };
+        leaves.insert(path, text);
+    }
+    leaves
+}
+
+fn is_ignored(ignored: &[String], path: &str) -> bool {
+    ignored
+        .iter()
+        .any(|end| path.strip_suffix(end).is_some_and(|start| start.is_empty() || start.ends_with('.')))
 }
 
 fn hash(value: impl Hash) -> u64 {
@@ -261,15 +295,10 @@ impl Comparison<'_> {
     ) -> u64 {
         let length = path.len();
         path.extend(suffix);
-        let hashed = if self.is_ignored(path) { 0 } else { hash((suffix, self.walk(part, path, values))) };
+        let hashed =
+            if is_ignored(self.ignored, path) { 0 } else { hash((suffix, self.walk(part, path, values))) };
         path.truncate(length);
         hashed
-    }
-
-    fn is_ignored(&self, path: &str) -> bool {
-        self.ignored
-            .iter()
-            .any(|end| path.strip_suffix(end).is_some_and(|start| start.is_empty() || start.ends_with('.')))
     }
 
     /// Returns the text by which a value without parts is compared. Noise is replaced by a placeholder.

@@ -17,6 +17,7 @@ pub const BODY: &str = "${body}";
 /// Stands for a space in the value of a header.
 pub const BLANK: &str = "${blank}";
 
+const ACCEPTED: u16 = 202;
 const TOO_MANY_REQUESTS: u16 = 429;
 
 /// The name of the call with the [`Outline`].
@@ -188,7 +189,8 @@ pub struct Answer {
     pub body: String,
     /// The cookies that it sets, as a request would send them.
     pub cookie: Option<String>,
-    /// The headers `etag`, `location` and `retry-after`, as far as it has them.
+    /// The headers `etag`, `location` and `retry-after`, as far as it has them. `cookie-paths` has the paths
+    /// of its cookies, unless they are for all.
     pub headers: BTreeMap<String, String>,
 }
 
@@ -244,6 +246,11 @@ impl Answer {
         matches!(self.status, 200..=299 | 302..=304)
     }
 
+    /// Returns whether the request is only queued, and may still be refused.
+    pub fn is_queued(&self) -> bool {
+        self.status == ACCEPTED
+    }
+
     /// Returns whether a rate limit has refused the request.
     pub fn is_limited(&self) -> bool {
         self.status == TOO_MANY_REQUESTS
@@ -253,11 +260,12 @@ impl Answer {
     pub fn retry_after(&self) -> Option<Duration> {
         let seconds: u32 = match self.headers.get("retry-after") {
             _ if self.is_success() => return None,
-            // A date in the header would need the server's clock.
             Some(value) => value.trim().parse().unwrap_or(1),
             None if self.is_limited() => 1,
             None => return None,
         };
+        // A limit must be obeyed. Otherwise the header only estimates the length of an outage.
+        let seconds = if self.is_limited() { seconds } else { seconds.min(1) };
         Some(Duration::from_secs(seconds.into()))
     }
 

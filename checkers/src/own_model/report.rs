@@ -7,12 +7,11 @@
 //! also unknown if too few writes or comparisons had a result, or if a difference was neither confirmed nor
 //! dismissed.
 
-use super::coverage::{failing, left_out, unobserved, untried_pairs, why_too_little};
+use super::coverage::{failing, left_out, some_of, unobserved, untried_pairs, why_too_little};
 use super::rest::AtRest;
 use super::{Assessment, Evidence, answers, explanation, last_writes, pairs, recovery, rest};
 use crate::{Anomaly, Budget, Checker, Report};
 use history::History;
-use history::wording::joined;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of the checker.
@@ -246,7 +245,10 @@ fn notes(evidence: &Evidence) -> Vec<String> {
             pairs_by_note.entry(note).or_default().insert(explanation::operations_of(subject));
         }
     }
-    pairs_by_note.into_iter().map(|(note, pairs)| format!("{note}: {}", joined(pairs, "; "))).collect()
+    pairs_by_note
+        .into_iter()
+        .map(|(note, pairs)| format!("{note}: {}", some_of(&Vec::from_iter(pairs), "; ")))
+        .collect()
 }
 
 /// Returns a line for each read, with its fields among these paths.

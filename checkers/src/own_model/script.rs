@@ -3,13 +3,12 @@
 //! A *symbol* such as `${3/user/id}` in a request becomes a `jq` query on the answer to step 3, which the
 //! script keeps in `$r3`. All other text is sent exactly as it was recorded.
 
-use super::values::{self, CSRF, ETAG, LOCATION, ONLY};
+use super::values::{self, COOKIE, CSRF, ETAG, LOCATION, ONLY};
 use super::{Evidence, Sent, Space, Write, replace_symbols};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 const CONTENT_TYPE: &str = "Content-Type";
-const ACCEPTED: u16 = 202;
 
 /// The symbols that are variables of the script.
 const VARIABLES: [&str; 5] = ["space", "node", "ip", "password", "credentials"];
@@ -62,7 +61,7 @@ pub fn of(evidence: &Evidence, space: &Space, reads: &[&Write], has_fault: bool)
             line if write.answer.is_success() => line,
             line => format!("{line}  # refused"),
         });
-        if write.answer.status == ACCEPTED {
+        if write.answer.is_queued() {
             lines.push(PAUSE.to_owned());
         }
     }
@@ -77,7 +76,7 @@ pub fn of(evidence: &Evidence, space: &Space, reads: &[&Write], has_fault: bool)
     if !space.pair.is_empty() {
         lines.push("wait".to_owned());
     }
-    if space.pair.iter().any(|write| write.answer.status == ACCEPTED) {
+    if space.pair.iter().any(|write| write.answer.is_queued()) {
         lines.push(PAUSE.to_owned());
     }
     if has_fault {
@@ -201,6 +200,9 @@ fn expansion(symbol: &str, part: Part) -> Option<String> {
         return None;
     }
 
+    if let Some(name) = pointer.strip_prefix(COOKIE) {
+        return Some(format!("$(awk '$6 == \"{name}\" {{ print $7 }}' cookies)"));
+    }
     let escape = match part {
         Part::Path => "|@uri",
         Part::Body => "|tostring|@json|.[1:-1]",

@@ -4,15 +4,22 @@
 //! spaces raise such a field between two looks at a space that gets no more writes, and a fault in between
 //! must not be blamed for that. The control is a space that repeats an earlier one after the last fault, so
 //! that no fault can have changed it. A field is shared if it is larger in several such spaces than in the
-//! earlier ones, and has the same value in all of them.
+//! earlier ones, and has the same value in all of them. So is a flag that has turned there, although no write
+//! turns it in its own space.
 
 use super::fields::{Comparison, Difference};
 use super::{Evidence, Wait, recovery};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The fields that grow with the writes of other spaces.
+/// The fields that change with the writes of other spaces.
 #[derive(Default)]
 pub(super) struct Shared(pub BTreeSet<String>);
+
+/// Returns whether the writes of other spaces could have made a difference.
+fn may_be_shared(evidence: &Evidence, field: &Difference) -> bool {
+    let is_written = evidence.effects.values().any(|effects| effects.include(&field.path));
+    field.is_growth() || field.is_of_flag() && !is_written
+}
 
 impl Shared {
     pub fn of(evidence: &Evidence) -> Shared {
@@ -30,7 +37,7 @@ impl Shared {
                     all: &evidence.spaces,
                 };
                 for Difference { path, values: [value, _], .. } in
-                    comparison.of(look, first).into_iter().filter(Difference::is_growth)
+                    comparison.of(look, first).into_iter().filter(|field| may_be_shared(evidence, field))
                 {
                     grown.entry(path).or_default().insert(&space.name, value);
                 }
@@ -43,7 +50,9 @@ impl Shared {
 
     /// Removes the differences that the growth of shared fields explains, also within a list that has grown.
     pub fn excuse(&self, differences: &mut Vec<Difference>) {
-        let grown = differences.iter().filter(|field| field.is_growth() && self.0.contains(&field.path));
+        let grown = differences
+            .iter()
+            .filter(|field| (field.is_growth() || field.is_of_flag()) && self.0.contains(&field.path));
         let grown: BTreeSet<String> = grown.map(|field| field.path.clone()).collect();
         differences.retain(|field| !super::fields::is_within(&grown, &field.path));
     }

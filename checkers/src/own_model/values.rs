@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 pub const ETAG: &str = "@etag";
 /// Selects the last segment of the path in the header `Location`.
 pub const LOCATION: &str = "@location";
+/// Before a name, selects the value of that cookie.
+pub const COOKIE: &str = "@cookie-";
 /// In place of an index, selects the only element of a list, or else the only one that names the space.
 pub const ONLY: &str = "@only";
 
@@ -19,6 +21,9 @@ pub const CSRF: &str = "csrf";
 impl Answer {
     /// Returns the value that a pointer without its first slash selects, in an answer in this space.
     pub fn value(&self, pointer: &str, space: &str) -> Option<Json> {
+        if let Some(name) = pointer.strip_prefix(COOKIE) {
+            return cookies([self]).remove(name).map(Json::from);
+        }
         match pointer {
             ETAG => self.headers.get("etag").map(|tag| tag.as_str().into()),
             LOCATION => self.id_in_location().map(Json::from),
@@ -81,6 +86,16 @@ pub fn cookies<'a>(answers: impl IntoIterator<Item = &'a Answer>) -> BTreeMap<&'
         lines.flat_map(|line| line.split("; ")).filter_map(|cookie| cookie.split_once('=')).collect();
     by_name.retain(|_, value| !["", "\"\""].contains(value));
     by_name
+}
+
+/// Returns whether the cookie with this name is sent with a request for a path (RFC 6265, 5.1.4). A cookie
+/// without the attribute `Path` is sent with all.
+pub fn is_for_path<'a>(answers: impl DoubleEndedIterator<Item = &'a Answer>, name: &str, path: &str) -> bool {
+    let latest = answers.rev().find(|answer| cookies([*answer]).contains_key(name));
+    let paths = latest.and_then(|answer| answer.headers.get("cookie-paths")).map_or("", String::as_str);
+    let scope = paths.split("; ").find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
+    let rest = path.strip_prefix(scope.unwrap_or_default().trim_end_matches('/'));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '?']))
 }
 
 /// Returns whether a cookie or a header has the name of a CSRF token.

@@ -12,40 +12,63 @@ use runner::spec::command::quote_for_shell;
 use runner::spec::{TestSpec, api};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use systems::Definition;
 use workloads::api::{ApiWorkload, Summary};
 
-/// Writes a first definition for the service that a document describes.
-pub fn init(directory: &Path, file: &Path) -> Result<(), HarnessError> {
-    let Summary { writes, reads, skipped, .. } = write_definition(directory, file)?;
+/// The operations that may make a server contact other hosts.
+const OUTWARD: &str = "(?i)hook|mail|sms|invit|notif|mirror|import|callback|oauth";
+/// The comments that show how to log in.
+const LOGIN: &str = "# login = ['POST /login {\"user\": \"ann\", \"password\": \"secret\"}']\n\
+                     # headers = { Authorization = \"Bearer {{ token }}\" }\n";
 
-    for (operation, why) in &skipped {
-        terminal::warn(&format!("{operation} will be left out: {why}"));
-    }
+/// Writes a first definition for the service that a document describes.
+pub fn init(directory: &Path, document: &Path) -> Result<(), HarnessError> {
+    let summary = summary_of(document)?;
+    let text = definition(&summary, &path_in(directory, document));
+    definitions::write(directory, &[(definitions::COMPOSED, &text)])?;
+
     let path = quote_for_shell(&[directory.join(definitions::COMPOSED).display().to_string()]);
     terminal::print(&format!(
-        "wrote {path} for {} and {}\n\nFill in `start` and `include`, and then run:\n\n  tribunal doctor {path}\n  tribunal test {path}\n",
-        counted(writes.len(), "write", "writes"),
-        counted(reads.len(), "read", "reads")
+        "wrote {path} for {}\n\nFill in `start` and `include`, and then run:\n\n  tribunal doctor {path}\n  tribunal test {path}\n",
+        counts(&summary)
     ));
     Ok(())
 }
 
-/// Writes the definition for an OpenAPI document into `directory`. Returns the summary of the document.
-fn write_definition(directory: &Path, document: &Path) -> Result<Summary, HarnessError> {
+/// Returns the section of a workload that needs no editing, for a definition in `directory`, and the numbers
+/// of its operations as words.
+pub fn workload_for_service(directory: &Path, document: &Path) -> Result<(String, String), HarnessError> {
+    let summary = summary_of(document)?;
+    let login = if summary.has_security { LOGIN } else { "" };
+    let section = format!(
+        "# docs/guides/any-api.md explains this section.\n[workloads.api]\nopenapi = {}\ninclude = \"/\"\n\
+         # Add all endpoints that make the server contact other hosts.\nexclude = \"{OUTWARD}\"\n{login}",
+        toml::Value::from(path_in(directory, document).display().to_string())
+    );
+    Ok((section, counts(&summary)))
+}
+
+/// Reads a document, and warns of the operations that cannot be generated.
+fn summary_of(document: &Path) -> Result<Summary, HarnessError> {
     let summary = api::read_document(document)
         .and_then(|text| Summary::of(&text))
         .map_err(|why| HarnessError::new(format!("read the document {}", document.display()), why))?;
-
-    // The definition names the document by a relative path if the document is in its directory.
-    let absolute = document.canonicalize().unwrap_or_default();
-    let path = match directory.canonicalize() {
-        Ok(directory) => absolute.strip_prefix(directory).unwrap_or(&absolute),
-        Err(_) => &absolute,
-    };
-    definitions::write(directory, &[(definitions::COMPOSED, &definition(&summary, path))])?;
+    for (operation, why) in &summary.skipped {
+        terminal::warn(&format!("{operation} will be left out: {why}"));
+    }
     Ok(summary)
+}
+
+fn counts(Summary { writes, reads, .. }: &Summary) -> String {
+    format!("{} and {}", counted(writes.len(), "write", "writes"), counted(reads.len(), "read", "reads"))
+}
+
+/// Returns the path of a document, which is relative if the document is in `directory`.
+fn path_in(directory: &Path, document: &Path) -> PathBuf {
+    let absolute = document.canonicalize().unwrap_or_default();
+    let relative = directory.canonicalize().ok().and_then(|directory| absolute.strip_prefix(directory).ok());
+    relative.unwrap_or(&absolute).to_owned()
 }
 
 /// Returns the group of an operation such as `GET /api/v1/users/{id}`: the first part of its path that is
@@ -74,7 +97,7 @@ fn definition(summary: &Summary, file: &Path) -> String {
         toml::Value::from(file.display().to_string())
     );
     if summary.has_security {
-        text += "# login = ['POST /login {\"user\": \"ann\", \"password\": \"secret\"}']\n# headers = { Authorization = \"Bearer {{ token }}\" }\n";
+        text += LOGIN;
     }
     text += "# setup = ['POST /projects {\"name\": \"{{ space }}\"}']\n\n\
              # Choose the endpoints, and join several patterns with |. Leave out those that make the server contact other hosts.\n";

@@ -1,17 +1,18 @@
 //! `tribunal show` and `tribunal init`: definitions of systems as starting points for others.
 //!
 //! A *definition* is the TOML file that describes how to start a system and connect to it. `show` prints one.
-//! `init` writes an example, or a first definition for a Compose file, Kubernetes manifests or running pods.
+//! `init` writes an example, or a first definition for a project, Kubernetes manifests or running pods.
 //! Existing files are never overwritten.
 
 use crate::cli::args::{InitArgs, ShowArgs};
 use crate::cli::exit::{Exit, Failure};
+use crate::cli::project::Project;
 use crate::cli::terminal;
 use cluster::HarnessError;
 use history::suggest;
 use runner::spec::command::quote_for_shell;
 use runner::spec::secrets::Secrets;
-use runner::spec::{EngineOptions, KubernetesOptions, Target, TestSpec, compose, manifests};
+use runner::spec::{KubernetesOptions, Target, TestSpec, compose, manifests};
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -43,7 +44,7 @@ const NODES: [(&str, &str); 4] = [
 pub(super) const COMPOSED: &str = "tribunal.toml";
 
 /// The port that a written definition suggests if no service has one.
-const PLACEHOLDER_PORT: u16 = 8080;
+pub(super) const PLACEHOLDER_PORT: u16 = 8080;
 
 /// Prints the definition of a system, or the one in a file. Returns `Exit::Usage` if there is none, otherwise
 /// `Exit::Valid`.
@@ -73,33 +74,42 @@ pub fn show(args: &ShowArgs) -> Result<Exit, Failure> {
     Err(Failure::usage(error.advise(format!("Available: {}", names.join(", ")))))
 }
 
-/// Runs `tribunal init` for the source that its options name, or else writes an example.
+/// Runs `tribunal init` for the source that its options name, or for the project in its directory. Without
+/// either, it writes an example.
 pub fn init(args: &InitArgs) -> Result<Exit, Failure> {
-    let written = if let Some(file) = &args.compose {
-        init_for_compose(&args.directory, file)
+    let directory = args.directory.as_deref().unwrap_or(Path::new("."));
+    let written = if let Some(compose) = args.compose.clone() {
+        Project { compose, document: args.openapi.clone() }.init(directory)
     } else if args.namespace.is_some() || !args.manifests.is_empty() {
-        init_for_pods(args)
+        init_for_pods(args, directory)
     } else if let Some(file) = &args.openapi {
-        super::api::init(&args.directory, file)
+        super::api::init(directory, file)
+    } else if let Some(name) = &args.example {
+        init_example(name, directory)
+    } else if let Some(project) = Project::in_folder(directory) {
+        project.init(directory)
+    } else if args.directory.is_some() {
+        init_example("kv", directory)
     } else {
-        init_example(args)
+        let error = HarnessError::new("write a definition", "this directory has no Compose file");
+        Err(error
+            .advise("Name one with --compose, or write an example into a new directory: tribunal init DIR"))
     };
     written.map_err(Failure::usage)?;
     Ok(Exit::Valid)
 }
 
 /// Writes an example of a system, with its definition and its client, into a directory.
-fn init_example(args: &InitArgs) -> Result<(), HarnessError> {
-    let name = args.example.as_str();
+fn init_example(name: &str, directory: &Path) -> Result<(), HarnessError> {
     let (example, needs) = match name {
         "shop" => (&SHOP[..], "; they need PostgreSQL, Redis with Sentinel, and HAProxy"),
         "maelstrom" => (&NODES[..], "; they need Python, Go and Rust"),
         _ => (&EXAMPLE[..], ""),
     };
-    write(&args.directory, example)?;
+    write(directory, example)?;
 
     let files: Vec<&str> = example.iter().map(|(file, _)| *file).collect();
-    let definition = args.directory.join(files[0]).display().to_string();
+    let definition = directory.join(files[0]).display().to_string();
     let mut command = quote_for_shell(&["tribunal".to_owned(), "test".to_owned(), definition]);
     let mut program = name;
     if name == "maelstrom" {
@@ -108,29 +118,15 @@ fn init_example(args: &InitArgs) -> Result<(), HarnessError> {
     }
 
     let files = files.join(", ");
-    let directory = args.directory.display();
+    let directory = directory.display();
     terminal::print(&format!(
         "wrote {files} to {directory}{needs}\n\nTest this example, then replace {program}.py by your service:\n\n  {command}\n"
     ));
     Ok(())
 }
 
-/// Writes the definition of a Compose file into a directory.
-fn init_for_compose(directory: &Path, file: &Path) -> Result<(), HarnessError> {
-    let outline = compose::Outline::of(file, &EngineOptions::default().command)?;
-    let (role, port) = match outline.services.iter().find(|service| !service.ports.is_empty()) {
-        Some(service) => (service.name.as_str(), service.ports[0]),
-        None => ("SERVICE", PLACEHOLDER_PORT),
-    };
-    let comments = include_str!("../../../targets/systems/examples/compose.txt");
-    let comments = comments.replace("SERVICE", role).replace("PORT", &port.to_string());
-
-    let text = outline.text(directory.canonicalize().ok().as_deref()) + &comments;
-    write_and_announce(directory, &text, &[])
-}
-
-/// Like [`init_for_compose`], for Kubernetes manifests or for the pods of a namespace.
-fn init_for_pods(args: &InitArgs) -> Result<(), HarnessError> {
+/// Writes the definition for Kubernetes manifests, or for the pods of a namespace, into a directory.
+fn init_for_pods(args: &InitArgs, directory: &Path) -> Result<(), HarnessError> {
     let mut test_options = vec!["--on", "kubernetes"];
     if let Some(context) = &args.kube_context {
         test_options.extend(["--kube-context", context]);
@@ -139,7 +135,6 @@ fn init_for_pods(args: &InitArgs) -> Result<(), HarnessError> {
         test_options.extend(["--namespace", namespace]);
     }
 
-    let directory = &args.directory;
     let options = KubernetesOptions {
         context: args.kube_context.clone(),
         selector: args.selector.clone(),
@@ -177,10 +172,11 @@ fn write_and_announce(directory: &Path, text: &str, options: &[&str]) -> Result<
 
 /// Writes new files, each given by its name and its text, into a directory. Scripts become executable.
 pub(super) fn write(directory: &Path, files: &[(&str, &str)]) -> Result<(), HarnessError> {
-    fs::create_dir_all(directory)
-        .map_err(|error| HarnessError::new(format!("create {}", directory.display()), error))?;
     for (name, text) in files {
         let path = directory.join(name);
+        let folder = path.parent().unwrap_or(directory);
+        fs::create_dir_all(folder)
+            .map_err(|error| HarnessError::new(format!("create {}", folder.display()), error))?;
         let mode = if text.starts_with("#!") { 0o777 } else { 0o666 };
         let created = fs::File::options()
             .write(true)

@@ -19,6 +19,7 @@ mod list;
 mod maelstrom;
 mod memory_watch;
 mod pod;
+mod project;
 mod recorded;
 mod regressions;
 mod replay;

@@ -12,7 +12,7 @@ use super::exit::{self, Exit};
 use super::terminal::{self, signals};
 use cluster::{HarnessError, Roles};
 use explore::parallel::{self, Workers};
-use explore::steps::{self, Failure, Finding, LeftOut, Row, Runner, Step, Steps, WAYS};
+use explore::steps::{self, Failure, Finding, LeftOut, Row, Runner, Steps, WAYS, failures};
 use runner::check::promises::{Promises, Standing};
 use runner::report::count::counted;
 use runner::spec::faults::registry;
@@ -107,7 +107,7 @@ fn options_of_runs(words: impl Iterator<Item = String>, is_exact: bool) -> Vec<S
     }
     // The time limit can be generous, because a run ends as soon as its command does.
     if is_exact && !options.iter().any(|option| option.replace('_', "-").starts_with("--time-limit")) {
-        options.push("--time-limit=10m".to_owned());
+        options.push(format!("--time-limit={}m", steps::TIME_LIMIT.as_secs() / 60));
     }
     options
 }
@@ -117,44 +117,6 @@ struct Trial<'t> {
     /// The first failure of a pair.
     earlier: Option<Failure<'t>>,
     failure: Failure<'t>,
-}
-
-/// Returns the failures to try for these requests, and adds the others to `left_out`.
-fn failures<'f>(
-    requests: &'f [Step],
-    ways: &'f [String],
-    is_exact: bool,
-    left_out: &mut Vec<LeftOut>,
-) -> Vec<Failure<'f>> {
-    let mut all = Vec::new();
-    for step in requests {
-        all.extend(ways.iter().filter(|way| step.can_fail(way)).map(|way| Failure { step, way }));
-        if !ways.iter().any(|way| step.can_fail(way)) {
-            left_out.push(LeftOut {
-                name: step.name.clone(),
-                count: 1,
-                why: "these ways of failing need plain HTTP".to_owned(),
-                is_repetition: false,
-            });
-        }
-    }
-
-    // If a step changes nothing, losing its reply is the same as losing the request, so one run suffices.
-    let tries_lost_requests = is_exact && ways.iter().any(|way| way == "request:lose");
-    let count = all
-        .extract_if(.., |failure| {
-            tries_lost_requests && failure.step.leaves_nothing && failure.way == "request:lose-reply"
-        })
-        .count();
-    if count > 0 {
-        left_out.push(LeftOut {
-            name: "lost replies of reads, and inside transactions".to_owned(),
-            count,
-            why: "no change remains, so they are the same as lost requests".to_owned(),
-            is_repetition: true,
-        });
-    }
-    all
 }
 
 fn explore(

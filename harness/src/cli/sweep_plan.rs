@@ -11,7 +11,8 @@ use history::{Access, CallTrigger};
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
 use runner::recorded::trust;
-use runner::spec::command::{has_option, value_of};
+use runner::spec::command::{has_option, value_of, without_option};
+use runner::spec::rules::Rules;
 use runner::spec::{Target, TestSpec, compose, passwords, preset, programs};
 use std::collections::BTreeSet;
 use std::env;
@@ -74,8 +75,11 @@ pub fn new_plan(
     }
 
     // A system promises the same, whichever presets the sweep has chosen for it.
-    let requested =
-        if args.suite.is_some() { tests.clone() } else { specs(as_given(args, is_search)?.tests()) };
+    let requested = if args.suite.is_some() {
+        tests.clone()
+    } else {
+        specs(with_apis(as_given(args, is_search)?, is_search).iter().flat_map(Combination::tests))
+    };
     plan.list_guarantees(&requested, &tests);
     if !is_search {
         add_scenarios(&mut plan, args)?;
@@ -287,6 +291,33 @@ fn as_given(args: &SweepArgs, is_search: bool) -> Result<Combination, HarnessErr
     })
 }
 
+/// Returns a combination, and those for the APIs of its systems if a test suite takes the place of these.
+fn with_apis(given: Combination, is_search: bool) -> Vec<Combination> {
+    let options = given.options.split(|word| word == "--").next().unwrap_or_default();
+    let has_suite = options.len() < given.options.len();
+    let has_workload = !given.workloads.is_empty() || has_option(options, "--workload");
+    let mut all = vec![given.clone()];
+    if is_search || !has_suite || has_workload || !has_option(options, SWARM) {
+        return all;
+    }
+
+    let of_suite = ["--expect", "--suite-interval", "--suite-baseline"];
+    let options = of_suite.iter().fold(options.to_vec(), |options, flag| without_option(&options, flag));
+    for system in &given.systems {
+        let rules = systems::find(system).ok().and_then(|system| Rules::of_system(&system).ok());
+        let workloads: Vec<String> = rules.unwrap_or_default().apis.into_keys().collect();
+        if !workloads.is_empty() {
+            all.push(Combination {
+                systems: vec![system.clone()],
+                workloads,
+                bugs: Vec::new(),
+                options: options.clone(),
+            });
+        }
+    }
+    all
+}
+
 /// Returns the combinations that the options request. Without systems, each bug is tested in the first
 /// protocol that can have it.
 fn combinations(args: &SweepArgs, is_search: bool) -> Result<Vec<Combination>, HarnessError> {
@@ -294,7 +325,8 @@ fn combinations(args: &SweepArgs, is_search: bool) -> Result<Vec<Combination>, H
     let has_systems = !args.systems.is_empty();
     let has_all_bugs = args.bug.iter().any(|name| name == ALL_BUGS);
     if has_systems && !has_all_bugs {
-        return Ok(by_scenario(given, is_search));
+        let all = with_apis(given, is_search).into_iter();
+        return Ok(all.flat_map(|combination| by_scenario(combination, is_search)).collect());
     }
 
     let bugs: Vec<Bug> = if has_all_bugs {

@@ -144,6 +144,9 @@ pub fn json_line(run: &RunResult, error: Option<String>) -> Value {
         line["assertions"] = json!(assertions);
     }
     line["signs"] = json!(run.signs());
+    if let Some(failures) = explore::steps::single_failures(run) {
+        line["failures"] = json!(failures);
+    }
     if let Some(explored) = &run.explored {
         line["explored"] = json!(explored);
     }

@@ -56,6 +56,10 @@ impl Conversation {
         self.reader.needs_past() || self.reader.is_guess()
     }
 
+    pub fn is_amid_reply(&self) -> bool {
+        self.reader.is_amid_reply()
+    }
+
     pub fn is_multiplexed(&self) -> bool {
         self.reader.is_multiplexed()
     }
@@ -132,7 +136,7 @@ impl Conversation {
                     self.open.remove(&answered.id);
                     self.has_overlap &= !self.open.is_empty();
                 }
-                Event::Whole { .. } | Event::Replaceable { .. } => {}
+                Event::Whole { .. } | Event::Replaceable { .. } | Event::Status(_) => {}
             }
             found.push(Found { event, start, end });
         }

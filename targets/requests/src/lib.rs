@@ -13,8 +13,11 @@
 //! `Tamperer` without I/O decides what happens to each segment, on real and on simulated networks. Only the
 //! simulator has a `Witness`, which follows connections before a fault: in the kernel, that would slow down
 //! every request.
+//!
+//! An [`Observer`] reads connections in the same way at the other end, to record what a test suite has got.
 
 mod conversation;
+mod observer;
 mod protocols;
 mod request;
 mod rule;
@@ -28,6 +31,7 @@ mod transcript;
 mod witness;
 
 pub use conversation::recognise;
+pub use observer::{Exchange, Observer, Reception};
 pub use request::{Doubt, Outcome, Protocol, Request};
 pub use rule::{Failures, Filter, Rule, Tampering};
 pub use status::Status;

@@ -382,7 +382,7 @@ impl Tamperer {
                         return verdict;
                     }
                 }
-                (Event::Asked(_), _) => {}
+                (Event::Asked(_) | Event::Status(_), _) => {}
                 (Event::Whole { digest, bytes }, _) => self.finish(connection, segment, Some(digest), bytes),
                 (Event::Answered(answered), _) => {
                     self.settle(connection, answered);

@@ -36,7 +36,7 @@ impl Transcript {
                         requests.extend(request);
                     }
                 }
-                Event::Whole { .. } | Event::Replaceable { .. } => {}
+                Event::Whole { .. } | Event::Replaceable { .. } | Event::Status(_) => {}
             }
         }
         // The body of a request may follow its head in a write of its own.

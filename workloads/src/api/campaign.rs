@@ -13,7 +13,7 @@
 use super::draw::{Drawer, Drawn, Scene, Variation};
 use super::ids::Made;
 use super::operation::{CURRENT_TAG, Described, Operation};
-use super::session::{ACCEPTED, Session, Trial};
+use super::session::{Session, Trial};
 use super::templates::Templates;
 use super::{ApiWorkload, objects, openapi, redis_commands};
 use checkers::own_model::values::ETAG;
@@ -783,8 +783,9 @@ impl Campaign<'_> {
             }
 
             let has_succeeded = has_succeeded?;
-            let status = self.session.evidence.spaces.get(&episode.space)?.last_setup_write()?.answer.status;
-            if status == ACCEPTED && is_unmeasured && !episode.is_broken {
+            let answer = &self.session.evidence.spaces.get(&episode.space)?.last_setup_write()?.answer;
+            let (status, is_queued) = (answer.status, answer.is_queued());
+            if is_queued && is_unmeasured && !episode.is_broken {
                 self.choose_reads(episode, |_| true);
                 self.session.measure_background(&operation, &episode.space, &episode.trial).await;
             }
@@ -796,6 +797,11 @@ impl Campaign<'_> {
             let is_harmless = (401..=405).contains(&status) || (is_invalid && known.successes == 0);
             if !is_harmless {
                 self.read(episode, |_| true).await;
+                let is_unseen =
+                    self.session.evidence.footprint(&operation).is_some_and(|changes| changes.is_empty());
+                if has_succeeded && is_unseen && !is_queued && !episode.is_broken {
+                    self.session.await_effect(&episode.space, &episode.trial).await;
+                }
                 return Some(has_succeeded);
             }
         }

@@ -8,7 +8,7 @@
 use super::Pattern;
 use super::operation::{Field, Source};
 use checkers::own_model::Answer;
-use checkers::own_model::values::{LOCATION, ONLY};
+use checkers::own_model::values::{self, COOKIE, LOCATION, ONLY};
 use serde_json::Value as Json;
 use std::collections::VecDeque;
 
@@ -21,12 +21,15 @@ pub struct Made {
     pub answer: Json,
     /// The id in the header `Location`.
     pub location: Option<Json>,
+    /// The names of the cookies that the answer sets.
+    cookies: Vec<String>,
 }
 
 impl Made {
     pub fn new(step: u32, operation: &str, answer: &Answer, space: &str) -> Made {
         let location = answer.id_in_location().map(Json::from);
-        Made { step, operation: operation.to_owned(), answer: answer.json(space), location }
+        let cookies = values::cookies([answer]).into_keys().map(str::to_owned).collect();
+        Made { step, operation: operation.to_owned(), answer: answer.json(space), location, cookies }
     }
 
     /// Returns whether the answer has anything that can identify a new object.
@@ -130,7 +133,8 @@ impl Reference {
     }
 
     /// Returns the symbols of the values that the field may mean, the oldest first. The first of these with a
-    /// value counts: the field's source, the creations of each kind, any answer with a field of its name.
+    /// value counts: the field's source, the creations of each kind, any answer with a field of its name,
+    /// the latest cookie of its name.
     pub fn among(&self, made: &[Made]) -> Vec<String> {
         let mut kinds = &self.kinds[..];
         if let Some(Source { operation, pointer }) = &self.source {
@@ -160,9 +164,16 @@ impl Reference {
         // Any answer may have a `run_id` or a `token`. Names as short as `id` or `uuid` are too ambiguous.
         if self.is_id && self.keys[0].len() > 4 {
             let found = made.iter().filter_map(|request| find_in_body(request, &self.keys[..1]));
-            return distinct(found.filter(|(pointer, _)| !pointer.ends_with('/')));
+            let found = distinct(found.filter(|(pointer, _)| !pointer.ends_with('/')));
+            if !found.is_empty() {
+                return found;
+            }
         }
-        Vec::new()
+        let of_cookie = made.iter().rev().find_map(|Made { step, cookies, .. }| {
+            let name = cookies.iter().find(|name| is_spelling_of(name, &self.keys[0]))?;
+            Some(format!("${{{step}/{COOKIE}{name}}}"))
+        });
+        of_cookie.into_iter().collect()
     }
 }
 

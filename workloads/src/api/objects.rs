@@ -5,7 +5,7 @@
 
 use super::ids::{self, Reference};
 use super::operation::{Encoding, Field, Operation, Part, Shape, Source, path_pattern};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The shortest name of a field that is compared with the endings of the names of collections.
 const MIN_ENDING: usize = 4;
@@ -147,20 +147,23 @@ fn objects_of(write: &Operation) -> BTreeSet<String> {
 
 /// Returns the indexes of each two different writes that can meet in one object.
 pub fn pairs(writes: &[Operation]) -> Vec<[usize; 2]> {
-    let objects: Vec<_> = writes.iter().map(objects_of).collect();
     // Two creations of different kinds only share their parent, which neither changes.
-    let is_creation = |write: &Operation| writes.iter().any(|other| other.path() == write.path() + "/{}");
-    let creations: Vec<bool> =
-        writes.iter().map(|write| write.name.starts_with("POST ") && is_creation(write)).collect();
+    let paths: BTreeSet<String> = writes.iter().map(Operation::path).collect();
+    let is_creation =
+        |write: &Operation| write.name.starts_with("POST ") && paths.contains(&(write.path() + "/{}"));
+    let creations: Vec<bool> = writes.iter().map(is_creation).collect();
 
+    let mut by_object = BTreeMap::<String, Vec<usize>>::new();
     let mut pairs = Vec::new();
-    for other in 0..writes.len() {
-        for one in 0..other {
-            let are_creations = creations[one] && creations[other];
-            if !are_creations && !objects[one].is_disjoint(&objects[other]) {
-                pairs.push([one, other]);
-            }
+    for (other, write) in writes.iter().enumerate() {
+        let mut earlier = BTreeSet::new();
+        for object in objects_of(write) {
+            let of_object = by_object.entry(object).or_default();
+            earlier.extend(of_object.iter().copied());
+            of_object.push(other);
         }
+        earlier.retain(|one| !creations[*one] || !creations[other]);
+        pairs.extend(earlier.into_iter().map(|one| [one, other]));
     }
     pairs
 }

@@ -46,8 +46,8 @@ const STARTUP_TIME: Duration = Duration::from_secs(20);
 /// How often a request is sent at most, if a rate limit refuses it.
 const TRIES_UNDER_LIMIT: usize = 5;
 
-/// The status of a request whose effect comes later.
-pub const ACCEPTED: u16 = 202;
+/// How often a run waits in vain for the effect of a write on the reads.
+const WAITS_IN_VAIN: u32 = 2;
 
 /// An experiment, which any space can repeat. Without a pair, its space is compared at rest.
 #[derive(Debug, Clone, Default)]
@@ -103,6 +103,9 @@ pub struct Session {
     epoch: u32,
     /// How long the effect of each write takes after the status 202, as far as that was measured.
     pub background: BTreeMap<String, Duration>,
+    /// Whether the reads show some writes only later, although these have no status 202.
+    has_lagging_reads: bool,
+    waits_in_vain: u32,
     /// The answer to the call that completed last, with any status, until `send` takes it.
     last_answer: Option<Answer>,
     /// A read that shows whether the system is back.
@@ -187,6 +190,8 @@ impl Session {
             begin,
             epoch: 0,
             background: BTreeMap::new(),
+            has_lagging_reads: false,
+            waits_in_vain: 0,
             last_answer: None,
             probe: None,
             first_write: None,
@@ -323,8 +328,7 @@ impl Session {
             self.first_write.get_or_insert_with(|| request.step.clone());
         }
 
-        if matches!(request.role, Role::Setup | Role::Twin)
-            && answer.as_ref().is_some_and(|answer| answer.status == ACCEPTED)
+        if matches!(request.role, Role::Setup | Role::Twin) && answer.as_ref().is_some_and(Answer::is_queued)
         {
             let time = self.background.get(&request.step.operation).copied();
             self.clients.sleep(time.unwrap_or(self.conditions.settle)).await;
@@ -355,6 +359,30 @@ impl Session {
         let same = seen.iter().rev().take_while(|(_, answers)| answers.is_some() && *answers == last);
         let time = same.last().map_or(settle, |(time, _)| settle.min(2 * *time));
         self.background.insert(operation.to_owned(), time);
+    }
+
+    /// Reads a space again and again, until it shows its last write or the time `settle` is over.
+    pub async fn await_effect(&mut self, space: &str, trial: &Trial) {
+        if self.waits_in_vain >= WAITS_IN_VAIN || self.conditions.speaks_redis {
+            return;
+        }
+        let begin = self.now();
+        for divisor in [16, 4, 2, 1] {
+            self.clients.sleep((begin + self.conditions.settle / divisor).since(self.now())).await;
+            if self.read(space, trial).await.is_none() {
+                return;
+            }
+            if self
+                .evidence
+                .spaces
+                .get(space)
+                .is_some_and(|space| !self.evidence.last_changes(space).is_empty())
+            {
+                self.has_lagging_reads = true;
+                return;
+            }
+        }
+        self.waits_in_vain += 1;
     }
 
     /// Makes a request that belongs to no space. It is repeated for a while, since the system may still be
@@ -474,7 +502,7 @@ impl Session {
 
     /// Sends the pair of a trial to a new subject: the request with the index `first` (modulo the length
     /// of the pair), and the other one `gap` later. `wait` precedes the first look at the subject, unless the
-    /// status 202 announces background work.
+    /// status 202 announces background work, or reads lag.
     pub async fn race(&mut self, trial: &Arc<Trial>, first: usize, gap: Duration, wait: Wait) {
         let Some(space) = self.prepare(trial).await else { return };
         let mut calls = Vec::new();
@@ -486,7 +514,7 @@ impl Session {
         self.clients.call(calls, gap).await;
         self.follow_events();
         let mut pair = self.evidence.spaces.get(&space).into_iter().flat_map(|space| &space.pair);
-        let has_background_work = pair.any(|write| write.answer.status == ACCEPTED);
+        let has_background_work = self.has_lagging_reads || pair.any(|write| write.answer.is_queued());
         self.add_subject(trial, space, if has_background_work { Wait::Settled } else { wait });
     }
 

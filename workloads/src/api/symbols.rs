@@ -1,7 +1,7 @@
 //! Turns a step into the request of one space, by replacing its symbols with values from earlier answers.
 
 use super::{draw, ids};
-use checkers::own_model::values::{self, CSRF, LOCATION};
+use checkers::own_model::values::{self, COOKIE, CSRF, LOCATION};
 use checkers::own_model::{Sent, Write, replace_symbols};
 use percent_encoding::percent_decode_str;
 use std::collections::BTreeMap;
@@ -25,7 +25,8 @@ impl Answers<'_> {
             Some((id, pointer)) => {
                 let source = self.all.iter().rfind(|write| write.step.id == id)?;
                 let value = ids::plain(&source.answer.value(pointer, self.space)?);
-                Some(if pointer == LOCATION { url_decoded(&value) } else { value })
+                let is_encoded = pointer == LOCATION || pointer.starts_with(COOKIE);
+                Some(if is_encoded { url_decoded(&value) } else { value })
             }
             None if name == "space" => Some(self.space.to_owned()),
             None if name == CSRF => {
@@ -56,22 +57,23 @@ impl Answers<'_> {
         // With an empty value, a template does without a common header.
         headers.retain(|_, value| !value.is_empty());
 
-        let cookies = credentials.cookies();
+        let line = self.filled(&written.line, draw::escaped);
+        let mut cookies = credentials.cookies();
         if let Some((cookie, token)) = cookies.iter().find(|(name, _)| values::is_csrf(name))
             && !headers.keys().any(|name| values::is_csrf(name))
         {
             headers.insert(values::csrf_header(cookie).to_owned(), url_decoded(token));
         }
+        let (_, path) = line.split_once(' ').unwrap_or_default();
+        cookies.retain(|name, _| {
+            values::is_for_path(credentials.all.iter().map(|write| &write.answer), name, path)
+        });
         if !cookies.is_empty() {
             let pairs: Vec<String> = cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
             headers.entry("cookie".to_owned()).or_insert(pairs.join("; "));
         }
 
-        Sent {
-            line: self.filled(&written.line, draw::escaped),
-            headers,
-            body: self.filled(&written.body, escaped_for_body),
-        }
+        Sent { line, headers, body: self.filled(&written.body, escaped_for_body) }
     }
 }
 

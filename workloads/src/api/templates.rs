@@ -110,7 +110,8 @@ fn with_marked_body(text: &str) -> String {
     let words: Vec<&str> = text.split(' ').collect();
     let names = words[1..].iter().map_while(|word| {
         let (name, value) = word.split_once(':')?;
-        if is_header_name(name) && !value.contains(['\r', '\n']) { Some(name.to_lowercase()) } else { None }
+        let is_header = is_header_name(&capitalised(name)) && !value.contains(['\r', '\n']);
+        is_header.then(|| name.to_lowercase())
     });
     let names: Vec<String> = names.collect();
 
@@ -118,18 +119,31 @@ fn with_marked_body(text: &str) -> String {
     // Otherwise the headers end with the last `certain` one: a standard name, or one with a hyphen.
     let next = words.get(1 + names.len()).copied();
     let has_type = names.iter().any(|name| name == "content-type");
-    let are_headers = next.map_or(!has_type, |word| word.starts_with(['{', '[', '$']));
+    let are_capitalised = words[1..].iter().all(|word| word.starts_with(char::is_uppercase));
+    let are_headers = next.map_or(!has_type && are_capitalised, |word| word.starts_with(['{', '[', '$']));
     let certain =
         names.iter().rposition(|name| name.contains('-') || HEADERS_OF_ONE_WORD.contains(&name.as_str()));
     let headers = if are_headers { names.len() } else { certain.map_or(0, |last| last + 1) };
 
-    let (head, body) = words.split_at(1 + headers);
-    let body = body.join(" ");
+    let mut parts = vec![words[0].to_owned()];
+    parts.extend(words[1..=headers].iter().map(|header| capitalised(header)));
+    let body = words[1 + headers..].join(" ");
     let is_json = body.starts_with(['{', '[']) && !body.starts_with("{{");
-    if body.is_empty() || is_json || body.starts_with(BODY) {
-        return text.clone();
+    if is_json || body.starts_with(BODY) {
+        parts.push(body);
+    } else if !body.is_empty() {
+        parts.push(format!("{BODY}{body}"));
     }
-    format!("{} {BODY}{body}", head.join(" "))
+    parts.join(" ")
+}
+
+/// Returns a header as the text of a step has it.
+fn capitalised(header: &str) -> String {
+    let mut header = header.to_owned();
+    if let Some(first) = header.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    header
 }
 
 fn is_name(text: &str) -> bool {
@@ -196,6 +210,10 @@ mod tests {
             ("PUT /{{ a }} Token:x X-Key:{{ b }} a=1", "Token X-Key", "a=1"),
             (r#"PUT /a Token:x {"a": {"b": 1 }}"#, "Token", r#"{"a": {"b": 1 }}"#),
             ("DELETE /a Token:x", "Token", ""),
+            ("PUT /a content-type:text/plain todo:milk", "Content-type", "todo:milk"),
+            ("PUT /a token:x {}", "Token", "{}"),
+            ("GET /a accept:text/csv", "Accept", ""),
+            ("PUT /a http://b", "", "http://b"),
         ] {
             let parts = request(template, false).unwrap().parts;
             let texts = parts.iter().map(|part| if let Part::Text(text) = part { text } else { "Note:hole" });

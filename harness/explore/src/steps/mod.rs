@@ -21,10 +21,12 @@
 //!
 //! The first number is a step's `place_in_run`. Its `number_in_facts` is whichever of the two applies.
 
+mod failures;
 mod requests;
 mod results;
 mod runs;
 
+pub use failures::{failures, single_failures};
 pub use requests::{LeftOut, Step};
 pub use results::publish;
 pub use runs::Runner;
@@ -39,6 +41,10 @@ use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+/// The time limit of a simulated run. It can be generous, because a run ends as soon as its command does.
+pub const TIME_LIMIT: Duration = Duration::from_mins(10);
 
 /// The default ways in which a request fails.
 pub const WAYS: &str = "request:lose,request:lose-reply,request:status";
@@ -65,6 +71,11 @@ impl Failure<'_> {
     /// Returns the way as a row shows it, such as `lose`.
     pub fn short_way(&self) -> &str {
         self.way.trim_start_matches("request:")
+    }
+
+    /// Returns it as a value of `--step`.
+    fn as_step(&self) -> String {
+        format!("{}:{}", self.step.place_in_run, self.way)
     }
 }
 
@@ -93,6 +104,8 @@ pub struct Row {
 pub enum Finding {
     /// The command and all checks have passed.
     Holds,
+    /// The command has failed in this outage, and has passed when it was repeated. All checks have passed.
+    Excused(String),
     /// These rules are violated.
     Breaks(Vec<String>),
     /// The run decides nothing, for this reason.
@@ -116,6 +129,7 @@ impl Steps<'_> {
             Finding::Breaks(rules) => format!("it breaks this without any fault: {}", rules.join("; ")),
             _ if steps.is_empty() => "no node has sent a request to another one while it ran".to_owned(),
             Finding::Unknown(why) | Finding::Skipped(why) => why,
+            Finding::Excused(outage) => format!("it fails without any fault, after {outage}"),
             Finding::Holds => {
                 let _kept = fs::remove_dir_all(&run);
                 return Ok((steps, left_out));
@@ -194,6 +208,7 @@ impl Finding {
     pub fn text(&self) -> String {
         match self {
             Finding::Holds => "holds".to_owned(),
+            Finding::Excused(outage) => format!("excused: {outage}"),
             Finding::Breaks(rules) => format!("BREAKS: {}", rules.join("; ")),
             Finding::Unknown(why) => format!("unknown: {why}"),
             Finding::Skipped(why) => format!("skipped: {why}"),
@@ -202,7 +217,7 @@ impl Finding {
 
     /// Returns whether the request has failed without harm, or cannot fail in this way.
     pub fn is_harmless(&self) -> bool {
-        matches!(self, Finding::Holds | Finding::Skipped(_))
+        matches!(self, Finding::Holds | Finding::Excused(_) | Finding::Skipped(_))
     }
 }
 
@@ -210,6 +225,7 @@ impl Finding {
 pub fn promises(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Promises {
     let broken = rows.iter().filter(|row| matches!(row.result, Finding::Breaks(_))).count();
     let held = rows.iter().filter(|row| row.result == Finding::Holds).count();
+    let excused = rows.iter().filter(|row| matches!(row.result, Finding::Excused(_))).count();
     let unknown = rows.iter().filter(|row| !row.result.is_harmless()).count();
     let untried: usize =
         left_out.iter().filter(|requests| !requests.is_repetition).map(|requests| requests.count).sum();
@@ -224,13 +240,17 @@ pub fn promises(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Promi
     } else if untried > 0 {
         let requests = counted(untried, "request was", "requests were");
         Standing::NotTested(format!("{requests} left out; choose a shorter test"))
-    } else if held == 0 {
+    } else if held + excused == 0 {
         Standing::NotTested("no request could be failed; choose other ways with --nemesis".to_owned())
     } else {
         let seconds = time_for_retries(is_simulated).as_secs();
+        let repeated = match excused {
+            0 => String::new(),
+            _ => format!("; in {excused} of them it has met an outage first"),
+        };
         Standing::Held(format!(
-            "in {}, the command has passed, and so have any checks {seconds} s later",
-            counted(held, "run", "runs")
+            "in {}, the command has passed, and so have any checks {seconds} s later{repeated}",
+            counted(held + excused, "run", "runs")
         ))
     };
     let mut promises = Promises::default();

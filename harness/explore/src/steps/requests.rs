@@ -110,6 +110,11 @@ impl Step {
             && (self.kind.protocol == Protocol::Http || !repeats_request(way))
     }
 
+    /// Returns whether its verb is usually that of a read.
+    pub(super) fn seems_to_read(&self) -> bool {
+        ["GET", "HEAD", "SELECT", "BEGIN"].contains(&self.kind.verb.as_str())
+    }
+
     /// Returns whether this fact is about its request.
     pub(super) fn is_subject_of(&self, fact: &Value) -> bool {
         let request = Request::deserialize(&fact["request"]);

@@ -4,6 +4,7 @@ use super::{Failure, Finding, text};
 use crate::sweep::child::run_until_stopped;
 use cluster::HarnessError;
 use runner::backends::nodes::program;
+use runner::check::rules::{EXCUSED, failed_test, is_lasting};
 use runner::spec::command::quote_for_shell;
 use runner::spec::faults::steps::NONE;
 use runner::spec::passwords;
@@ -52,12 +53,8 @@ impl Runner {
             let listing = if self.is_exact() { NONE } else { "request:list" };
             return listing.to_owned();
         }
-        let faults = failures.iter().map(|Failure { step, way }| {
-            if self.is_exact() {
-                format!("{}:{way}", step.place_in_run)
-            } else {
-                format!("{way}:{}", step.selection)
-            }
+        let faults = failures.iter().map(|failure @ Failure { step, way }| {
+            if self.is_exact() { failure.as_step() } else { format!("{way}:{}", step.selection) }
         });
         faults.collect::<Vec<_>>().join(",")
     }
@@ -139,7 +136,7 @@ fn finding(result: &Value, has_passed: Option<bool>) -> Finding {
     let reports = result["analysis"]["reports"].as_array().map_or(&[][..], Vec::as_slice);
 
     let invalid = reports.iter().filter(|report| report["verdict"] == "invalid");
-    let mut broken: Vec<_> = invalid.map(|report| text(&report["checker"])).collect();
+    let mut broken: Vec<_> = invalid.map(broken_rule).collect();
     if has_passed == Some(false) {
         broken.push(OF_COMMAND.to_owned());
     }
@@ -156,6 +153,20 @@ fn finding(result: &Value, has_passed: Option<bool>) -> Finding {
     } else if has_passed.is_none() {
         Finding::Unknown("the command was cut off".to_owned())
     } else {
-        Finding::Holds
+        let mut measures = reports.iter().filter_map(|report| report["measures"].as_array()).flatten();
+        let excuse = measures.find(|measure| measure[0] == EXCUSED);
+        excuse.map_or(Finding::Holds, |measure| Finding::Excused(text(&measure[1])))
     }
+}
+
+/// Returns the rule of an invalid report, and for the command also how it fails.
+fn broken_rule(report: &Value) -> String {
+    let rule = text(&report["checker"]);
+    let anomaly = text(&report["anomalies"][0]["name"]);
+    if rule != OF_COMMAND {
+        return rule;
+    }
+    let how = if is_lasting(&anomaly) { "also when it is repeated" } else { "without an outage" };
+    let test = failed_test(&anomaly).map(|test| format!(" in {test}")).unwrap_or_default();
+    format!("{rule}{test}, {how}")
 }

@@ -48,6 +48,9 @@ pub struct Ended {
     pub explored: Option<Explored>,
     /// The [work](crate::work) of a simulated run, unless it has left no result.
     pub work: Option<Duration>,
+    /// See [`single_failures`](crate::steps::single_failures).
+    #[serde(default)]
+    pub failures: Vec<String>,
 }
 
 /// Runs a test in another process, and ends it early when `stop` becomes true.

@@ -9,7 +9,7 @@ use super::plan::{Specs, SweepPlan};
 use history::{FaultKind, Rng};
 use nemesis::{Effect, Selection, describe};
 use runner::check::promises::LeftOut;
-use runner::spec::command::without_option;
+use runner::spec::command::{with_option, without_option};
 use runner::spec::faults::{RequestedFaults, number_of_nodes, registry};
 use runner::spec::rules::Rules;
 use runner::spec::{Faults, TestSpec, preset, programs, setup};
@@ -131,12 +131,6 @@ fn plain_test(words: &[String], spec: &TestSpec, system: &SystemSpec) -> Vec<Str
         return with_option(&plain, "--nemesis", "all");
     }
     plain
-}
-
-/// Returns the arguments of a test with a further option, which comes before any command.
-fn with_option(words: &[String], flag: &str, value: &str) -> Vec<String> {
-    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
-    [&words[..end], &[flag.to_owned(), value.to_owned()], &words[end..]].concat()
 }
 
 /// Returns the index and the test of each combination that has the system of `spec`.

@@ -28,6 +28,7 @@ pub(super) mod one_test;
 pub mod plan;
 pub mod promises;
 pub mod report;
+mod requests;
 pub mod results;
 mod schedule;
 pub mod shard;
@@ -124,6 +125,7 @@ struct Shared {
     left: VecDeque<NumberedTest>,
     scenarios: classics::Queue,
     open_promises: added::OpenPromises,
+    requests: requests::Queue,
     shares: shares::Shares,
     /// The number of runs that the search within a sweep has begun.
     searched: usize,
@@ -329,6 +331,7 @@ impl Sweep {
         let mut shared =
             Shared { left: self.left.clone(), scenarios: self.scenarios.clone(), ..Shared::default() };
         let results = results::read(&self.directory)?;
+        shared.requests = requests::Queue::of(self, &results);
         for line in results.iter().filter(|line| !self.known.excuses(line)) {
             shared.count(line);
         }
@@ -372,6 +375,7 @@ impl Sweep {
             Ok(line) => {
                 state.done += usize::from(line.is_of_seed());
                 state.others_done += usize::from(!line.is_of_seed());
+                state.requests.follow(&line);
                 if line.classic.is_some() {
                     state.scenarios.count(&line);
                 } else {
@@ -414,7 +418,8 @@ impl Sweep {
         });
         let of_operation =
             spec.is_none().then(|| self.added_specs.get(&interruptions::operation_test(test))).flatten();
-        let Some(spec) = spec.or(of_operation) else {
+        let of_request = requests::spec_of(test, &self.specs).map(Ok);
+        let Some(spec) = spec.or(of_operation).or(of_request.as_ref()) else {
             return Err(HarnessError::new("run a test", "it is not in the plan of the sweep"));
         };
 
@@ -460,7 +465,8 @@ impl Sweep {
             stop,
             listener,
         )?;
-        Ok(TestLine { is_added, ..result_line(test, spec, ended, begun.elapsed()) })
+        let line = TestLine { is_added, ..result_line(test, spec, ended, begun.elapsed()) };
+        Ok(if *number >= requests::FIRST_NUMBER { requests::as_optional(line) } else { line })
     }
 
     /// Notes that a test has an anomaly. Returns whether its run needs no files, because a lower seed has
@@ -477,7 +483,7 @@ impl Sweep {
 
 /// Returns the record of a test with these arguments, which has ended after this time.
 fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) -> TestLine {
-    let Ended { verdict, reason, error, run, assertions, reach, signs, work, .. } = ended;
+    let Ended { verdict, reason, error, run, assertions, reach, signs, work, failures, .. } = ended;
     // Advice follows on other lines.
     let error = error.and_then(|error| error.lines().next().map(str::to_owned));
 
@@ -492,6 +498,7 @@ fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) ->
         signs,
         seconds: time.as_secs_f64(),
         work,
+        failures,
         strikes: Vec::new(),
         learned: Vec::new(),
         baseline: None,

@@ -71,6 +71,7 @@ impl<'r> Evidence<'r> {
         }
         self.add_scenarios(&mut promises);
         super::interruptions::add_claims(&self.plan.scenarios, self.results, &mut promises);
+        super::requests::add_claims(self.results, &mut promises);
         self.add_assertions(&mut promises);
 
         for LeftOut { what, why } in &self.plan.left_out {

@@ -44,6 +44,9 @@ pub struct TestLine {
     /// The [work](crate::work) of a simulated test that has just ended.
     #[serde(skip)]
     pub work: Option<std::time::Duration>,
+    /// The values of `--step` that would fail one of its requests, if it has listed these and has passed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failures: Vec<String>,
     /// The strikes that a search has added to the test, unless it is valid. Its seed is that of `subject`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub strikes: Vec<String>,
@@ -105,6 +108,7 @@ impl TestLine {
             signs: Signs::default(),
             seconds: 0.1,
             work: None,
+            failures: Vec::new(),
             strikes: Vec::new(),
             learned: Vec::new(),
             baseline: None,

@@ -96,7 +96,7 @@ impl Schedule<'_> {
                 state.next(*max_anomalies)
             }
             Part::Interruptions => state.next_scenario(*max_anomalies, |queue| queue.take_interruption()),
-            Part::Requests => None,
+            Part::Requests => state.requests.take(),
             Part::Search => self.sweep.next_searched(state),
             Part::Variations => state.next_scenario(*max_anomalies, |queue| queue.take_variation()),
         }

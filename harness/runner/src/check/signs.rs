@@ -64,8 +64,8 @@ pub struct Signs {
     /// For each symptom of a suite or of a Go panic, the less exact names that a known finding may have.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier_names: BTreeMap<String, [String; 2]>,
-    /// The failures of the command after `--` that `--expect recovery` has excused, although they could be
-    /// wrong results.
+    /// The failures of the command after `--` that `--expect recovery` has excused, although it is not
+    /// certain that they have met an outage.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub excused: BTreeSet<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

@@ -3,7 +3,7 @@
 //! One outage fails many tests with nearly the same traceback. So the terminal gets the first failure in
 //! brief, and the names of the others. The page and `verdict.json` have all of them in full.
 
-use crate::check::rules::{LAST_LINE, OF_NODE_LOG, OF_SUITE};
+use crate::check::rules::{LAST_LINE, OF_BEGINNING, OF_NODE_LOG, OF_REQUESTS, OF_SUITE};
 use crate::report::count::counted;
 use checkers::Anomaly;
 use regex::Regex;
@@ -15,13 +15,17 @@ const FIRST_LINES: usize = 2;
 const TRACEBACK_LINES: usize = 6;
 /// How many further failures are named.
 const NAMED_FAILURES: usize = 3;
+/// How many of the last requests and faults of a test are shown.
+const REQUEST_LINES: usize = 4;
 
 /// The parts of the explanation of a failure that the terminal shows.
 pub(super) struct Failure<'a> {
     /// When the suite ran, and where its whole output is.
     pub heading: &'a str,
     pub traceback: Vec<String>,
-    /// A line for each node that has logged an error.
+    /// The last requests of the test, and the faults between them.
+    pub requests: Vec<&'a str>,
+    /// A line for each node that has logged an error, and one that says since when the test fails.
     pub logs: Vec<&'a str>,
 }
 
@@ -30,9 +34,13 @@ impl Failure<'_> {
     pub fn of(anomaly: &Anomaly) -> Option<Failure<'_>> {
         let mut lines = anomaly.story.lines();
         let heading = lines.next().filter(|heading| heading.starts_with(OF_SUITE))?;
-        let (logs, traceback): (Vec<&str>, Vec<&str>) =
-            lines.filter(|line| !line.starts_with(LAST_LINE)).partition(|line| line.starts_with(OF_NODE_LOG));
-        Some(Failure { heading, traceback: abridged(&traceback), logs })
+        let (logs, mut traceback): (Vec<&str>, Vec<&str>) = lines
+            .filter(|line| !line.starts_with(LAST_LINE))
+            .partition(|line| line.starts_with(OF_NODE_LOG) || line.starts_with(OF_BEGINNING));
+        let end = traceback.iter().position(|line| *line == OF_REQUESTS).unwrap_or(traceback.len());
+        let mut requests = traceback.split_off(end);
+        requests.drain(..requests.len().saturating_sub(REQUEST_LINES).max(1).min(requests.len()));
+        Some(Failure { heading, traceback: abridged(&traceback), requests, logs })
     }
 }
 

@@ -32,6 +32,8 @@ const SHOWN_EVENTS: usize = 24;
 const SHOWN_FAULTS_OF_SUITE: usize = 4;
 /// The number of characters that are printed of one event; histories have the rest.
 const SHOWN_CHARACTERS: usize = 400;
+/// The same for one measure, which verdict.json has in full.
+const LONGEST_MEASURE: usize = 1_500;
 /// The line width of explanations.
 const WIDTH: usize = 100;
 
@@ -338,6 +340,9 @@ fn push_failed_suite(page: &mut String, first: &Failure<'_>, anomalies: &[Anomal
     for line in &first.traceback {
         let _ = writeln!(page, "{line}");
     }
+    if !first.requests.is_empty() {
+        let _ = writeln!(page, "  Its last requests:\n{}", first.requests.join("\n"));
+    }
     for line in &first.logs {
         let _ = writeln!(page, "  {line}");
     }
@@ -359,7 +364,12 @@ fn push_failed_suite(page: &mut String, first: &Failure<'_>, anomalies: &[Anomal
 /// Adds a line for each measure of a report that has one of these names.
 fn push_measures(page: &mut String, report: &Report, names: &[&str]) {
     for (name, value) in report.measures.iter().filter(|(name, _)| names.contains(&name.as_str())) {
-        let _ = writeln!(page, "{:12}{value}", format!("{name}:"));
+        let _ = writeln!(
+            page,
+            "{:12}{}",
+            format!("{name}:"),
+            history::wording::shortened(value, LONGEST_MEASURE)
+        );
     }
 }
 

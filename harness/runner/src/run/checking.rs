@@ -6,18 +6,21 @@ use super::masked::mask_reports;
 use super::places::Explored;
 use super::recording::{Observed, Recorded};
 use super::stalls::set_aside_usual_retries;
-use super::suite::set_aside_leftovers;
+use super::suite::{Controls, awaiting_control};
 use super::{Reporter, RunResult, Test};
 use crate::check::analyze::{self, Analysis};
 use crate::check::scenario::Names;
 use crate::check::{rules, stalls};
 use crate::spec::rules::OF_COMMAND;
+use crate::store::run_directory::TestFile;
 use checkers::{Budget, Report, Verdict};
 use cluster::HarnessError;
 use history::History;
 use std::fs;
 use std::sync::atomic::AtomicBool;
 use systems::SystemSpec;
+
+const VERDICT_FILE: &str = "verdict.json";
 
 /// Returns the result of a run. It is an error if the harness failed before there was anything to check.
 pub(super) fn check(
@@ -41,7 +44,10 @@ pub(super) fn check(
     let (mut history, torn) = context.files.read_history()?;
     context.files.add_tokens(&history);
     let mut custom = check_rules(context, &observed, &history, stop);
-    set_aside_leftovers(context, &mut custom, &history, reporter, stop);
+    for (check, log) in awaiting_control(context, &custom, &history) {
+        store_verdict_so_far(context, &custom, &file, &history, reporter);
+        Controls { context, check, history: &history, stop }.decide(log, &mut custom, reporter);
+    }
     set_aside_usual_retries(context, &mut custom, reporter, stop);
     mask_reports(&mut custom);
     let names = Names::of(&context.files.directory.path, &file);
@@ -93,6 +99,25 @@ pub(super) fn check(
         history,
         file,
     })
+}
+
+/// Stores and announces the verdict before a control run, which may outlast the time of a CI job.
+fn store_verdict_so_far(
+    context: &Context,
+    custom: &[Report],
+    file: &TestFile,
+    history: &History,
+    reporter: &mut dyn Reporter,
+) {
+    let directory = &context.files.directory;
+    let mut reports = [custom.to_vec(), context.resolved.check(history).unwrap_or_default()].concat();
+    mask_reports(&mut reports);
+    let analysis = rules::analysis(reports, directory, file, history);
+    let path = directory.path.join(VERDICT_FILE);
+    reporter.warning(&match directory.write_json(VERDICT_FILE, &analysis) {
+        Ok(()) => format!("the verdict so far is {}, and is stored in {}", analysis.verdict, path.display()),
+        Err(error) => error.to_string(),
+    });
 }
 
 /// Runs the checks of the definition that do not need the system. Returns the reports of all.

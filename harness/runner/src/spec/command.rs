@@ -174,6 +174,12 @@ pub fn without_option(words: &[String], flag: &str) -> Vec<String> {
     kept
 }
 
+/// Returns the arguments of a test with a further option, which comes before any command.
+pub fn with_option(words: &[String], flag: &str, value: &str) -> Vec<String> {
+    let (options, command) = words.split_at(options(words).len());
+    [options, &[flag.to_owned(), value.to_owned()], command].concat()
+}
+
 /// Joins arguments to one line that can be pasted into a shell, with quotation marks where they are needed.
 pub fn quote_for_shell(words: &[String]) -> String {
     words.iter().map(|word| history::typed::shell_word(word)).collect::<Vec<_>>().join(" ")

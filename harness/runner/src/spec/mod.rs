@@ -392,7 +392,7 @@ impl TestSpec {
     }
 
     /// Returns whether the test is only a command in the simulator, as `--step` requires.
-    fn can_have_steps(&self) -> bool {
+    pub fn can_have_steps(&self) -> bool {
         // `shrink` writes the list of requests as a plan.
         let lacks_faults =
             self.faults == Faults::Default || self.faults.list() == Some("none") || self.operations.is_some();

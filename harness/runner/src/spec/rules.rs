@@ -97,7 +97,7 @@ pub enum Method {
     Assertions { is_requested: bool },
     /// The test commands in the containers must succeed. The seed chooses among them.
     TestCommands { seed: u64 },
-    /// The command must succeed once, and the main phase ends with it.
+    /// The command runs once, and the main phase ends with it. It may fail only in an outage.
     Scenario,
 }
 
@@ -441,6 +441,7 @@ impl Rules {
         for check in &mut checks {
             match &mut check.method {
                 Method::Suite { .. } => check.configure_suite(spec),
+                Method::Scenario => check.expects_recovery = true,
                 Method::TestCommands { seed } => *seed = spec.seed.unwrap_or_default(),
                 _ => {}
             }

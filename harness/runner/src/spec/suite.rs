@@ -27,13 +27,16 @@ pub struct SuiteOptions {
     pub control: Option<Control>,
 }
 
-/// A run without faults, which shows what a suite leaves behind if it is interrupted.
+/// A run without faults, which shows whether a suite is flaky, or what it leaves behind if it is interrupted.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Control {
     /// The name of the suite's check.
     pub check: String,
     /// The times after which its first passes are killed.
     pub interruptions: Vec<Duration>,
+    /// The number of passes that run to their end. One follows each interruption.
+    #[serde(default)]
+    pub whole_passes: usize,
 }
 
 /// How a suite behaves without faults. It is written as `MILLISECONDS/ENDING;REQUEST,REQUEST…;TEST;TEST…`.

@@ -7,7 +7,6 @@ use super::{
     RunsArgs, ServeArgs, ShowArgs, ShrinkArgs, SweepArgs, TestArgs, Topic, WardenArgs, help, test,
     test_options,
 };
-use clap::builder::ArgPredicate;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
 use history::suggest;
@@ -44,8 +43,7 @@ pub enum Command {
     /// Show which faults each target can inject here, and how to enable the others. With a definition: start
     /// its cluster and execute the operations of each workload
     Doctor(DoctorArgs),
-    /// Write an example of a system with its definition and its client, to replace by your own
-    #[command(mut_arg("directory", optional_with_source))]
+    /// Write a definition and a job for CI for your project, or an example of a system to replace by your own
     Init(InitArgs),
     /// Print the definition of a system, or a classic scenario
     Show(ShowArgs),
@@ -170,14 +168,6 @@ impl Command {
             _ => false,
         }
     }
-}
-
-/// Makes the directory of `tribunal init` optional, with the default `.`, if an option names a source for the
-/// definition.
-fn optional_with_source(directory: Arg) -> Arg {
-    const SOURCES: [&str; 4] = ["openapi", "compose", "manifests", "namespace"];
-    let here = SOURCES.map(|source| (source, ArgPredicate::IsPresent, "."));
-    directory.required(false).required_unless_present_any(SOURCES).default_value_ifs(here)
 }
 
 /// Returns the whole command line of the program.

@@ -26,7 +26,7 @@ const GROUPS: [(&str, &[(&str, &str)]); 5] = [
     (
         "Test your own system",
         &[
-            ("init", "Write an example of a definition and a client, to replace by your own"),
+            ("init", "Write a definition for the project in this directory, or an example"),
             ("show", "Print the definition of a system"),
             ("doctor", "Try a definition, or show which faults work on this machine"),
             ("up", "Start a system and keep it running"),

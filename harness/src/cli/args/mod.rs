@@ -240,25 +240,25 @@ pub struct FaultArgs {
 /// Arguments of `tribunal init`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct InitArgs {
-    /// New directory for the files
+    /// Directory for the files. If it has a Compose file, they are for that project; otherwise they are an
+    /// example [default: .]
     #[arg(value_name = "DIR")]
-    pub directory: PathBuf,
+    pub directory: Option<PathBuf>,
     /// Example to write: a key-value service, a shop with PostgreSQL, Redis and a load balancer, or nodes for
-    /// Maelstrom's protocol
-    #[arg(long, value_name = "NAME", value_parser = ["kv", "shop", "maelstrom"], default_value = "kv")]
-    pub example: String,
-    /// Write a definition for this Compose file instead of an example; DIR is . by default
+    /// Maelstrom's protocol [default: kv]
+    #[arg(long, value_name = "NAME", value_parser = ["kv", "shop", "maelstrom"], requires = "directory")]
+    pub example: Option<String>,
+    /// Write a definition and a job for CI for this Compose file
     #[arg(long, value_name = "FILE", conflicts_with = "example")]
     pub compose: Option<PathBuf>,
-    /// Write a definition for this file or directory of manifests for Kubernetes; can be repeated; DIR is .
-    /// by default
+    /// Write a definition for this file or directory of manifests for Kubernetes; can be repeated
     #[arg(long, value_name = "PATH", conflicts_with_all = ["example", "compose"])]
     pub manifests: Vec<PathBuf>,
-    /// Write a definition for the pods that run in this namespace of Kubernetes; DIR is . by default
+    /// Write a definition for the pods that run in this namespace of Kubernetes
     #[arg(long, value_name = "NAME", value_parser = targets::namespace, conflicts_with_all = ["example", "compose", "manifests"])]
     pub namespace: Option<String>,
-    /// Write a definition for the service that this OpenAPI document describes; DIR is . by default
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["example", "compose", "manifests", "namespace"])]
+    /// Write a definition for the service that this OpenAPI document describes
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["example", "manifests", "namespace"])]
     pub openapi: Option<PathBuf>,
     /// Labels of the pods in --namespace that become nodes, such as app=shop [default: all pods]
     #[arg(long, value_name = "LABELS", requires = "namespace")]

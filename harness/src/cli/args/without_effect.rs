@@ -57,7 +57,7 @@ pub fn warn_without_effect(args: &TestArgs) {
         warn_of("--static-binary", &on, "only containers and hosts get a copy of the program");
     }
     if !args.steps.is_empty() && args.expect.is_some() {
-        warn_of("--expect", "the command of --step", "it runs once, and any failure counts");
+        warn_of("--expect", "the command of --step", "an outage excuses its failure anyway");
     }
     if args.operations.is_some() && args.rate != DEFAULT_RATE {
         warn_of("--rate", "--operations", "the file has a time for each operation");

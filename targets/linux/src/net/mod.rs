@@ -17,6 +17,7 @@
 
 mod address_set;
 mod bridge_filter;
+mod capture;
 mod client_filter;
 pub(crate) mod impaired;
 mod input_filter;
@@ -42,6 +43,7 @@ mod virtual_network;
 mod wire;
 
 pub use bridge_filter::{BridgeFilter, PortPair, PortPairSet};
+pub use capture::Capture;
 pub use client_filter::ClientFilter;
 pub use impaired::frame_counts::FrameCounts;
 pub use impaired::impaired_link::{Frame, ImpairedLink};
@@ -56,8 +58,8 @@ pub use netlink::NetError;
 pub use probe::{check_support, explain};
 pub use request_tap::RequestTap;
 pub use requests::{
-    Doubt, Failures, Filter, Hit, Outcome, Protocol, Request, Rule, Status, Tamperer, Tampering, Transcript,
-    Witness, recognise,
+    Doubt, Exchange, Failures, Filter, Hit, Outcome, Protocol, Reception, Request, Rule, Status, Tamperer,
+    Tampering, Transcript, Witness, recognise,
 };
 pub use silence::Silence;
 pub use table::Traffic;

@@ -18,6 +18,13 @@ impl RawSocket {
         unsafe { owned(libc::socket(family, kind, protocol)) }.map(RawSocket)
     }
 
+    /// Opens a packet socket that removes the headers of the link layer.
+    pub fn for_ip_packets() -> io::Result<RawSocket> {
+        // SAFETY: the call has no memory arguments, and returns a new descriptor.
+        unsafe { owned(libc::socket(libc::AF_PACKET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, 0)) }
+            .map(RawSocket)
+    }
+
     pub fn set_option<T>(&self, level: i32, name: i32, value: &T) -> io::Result<()> {
         let length = size_of::<T>() as libc::socklen_t;
         // SAFETY: the pointer and the length are those of `value`.

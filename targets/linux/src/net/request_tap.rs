@@ -12,14 +12,14 @@
 //!   chain replies { type filter hook output; tcp sport PORT queue } }
 //! ```
 
-use super::tcp_packet::{ACK, FIN, RST, SYN, TcpPacket};
+use super::tcp_packet::{ACK, FIN, RST, TcpPacket};
 use crate::net::impaired::queue::Packet;
 use crate::net::namespace::Namespace;
 use crate::net::netlink::NetError;
 use crate::net::table::{Header, Hook, Rule};
 use crate::net::tap::{Handled, Tap, TapChain};
 use parking_lot::Mutex;
-use requests::{Segment, SegmentKind, Tamperer, Verdict};
+use requests::{Tamperer, Verdict};
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -95,18 +95,7 @@ fn handle(
 ) -> Handled {
     let Some(tcp) = TcpPacket::parse(packet.bytes()) else { return Handled::Deliver(None) };
     let is_for_server = addresses.contains(tcp.to.ip()) && ports.contains(&tcp.to.port());
-    let (caller, server) = if is_for_server { (tcp.from, tcp.to) } else { (tcp.to, tcp.from) };
-
-    // If several of these flags are set, the first in the list decides.
-    let kinds = [(RST, SegmentKind::Reset), (SYN, SegmentKind::Connect), (FIN, SegmentKind::End)];
-    let kind = kinds
-        .into_iter()
-        .find(|(flag, _)| tcp.flags & flag != 0)
-        .map_or(SegmentKind::Other, |(_, kind)| kind);
-    // A SYN takes up one sequence number, so the data begins one later.
-    let position = tcp.sequence.wrapping_add(u32::from(kind == SegmentKind::Connect));
-    let segment = Segment { caller, server, is_for_server, kind, position, data: tcp.data };
-    let verdict = tamperer.lock().decide(segment, begun.elapsed());
+    let verdict = tamperer.lock().decide(tcp.segment(is_for_server), begun.elapsed());
 
     // The receiver gets `changed` in place of the segment. The sender gets `response`, if there is one, which
     // is forged to come from the receiver.

@@ -1,5 +1,6 @@
 //! Reads and writes TCP segments in IPv4 packets (RFC 791, RFC 9293).
 
+use requests::{Segment, SegmentKind};
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 pub const FIN: u8 = 0x01;
@@ -42,6 +43,20 @@ impl<'p> TcpPacket<'p> {
             // The high half of byte 12 is the length of the TCP header in 32-bit words.
             data: segment.get(4 * usize::from(tcp[12] >> 4)..)?,
         })
+    }
+
+    /// Returns it as a segment of a connection. The server is its receiver if it `is_for_server`.
+    pub fn segment(&self, is_for_server: bool) -> Segment<'p> {
+        let (caller, server) = if is_for_server { (self.from, self.to) } else { (self.to, self.from) };
+        // If several of these flags are set, the first in the list decides.
+        let kinds = [(RST, SegmentKind::Reset), (SYN, SegmentKind::Connect), (FIN, SegmentKind::End)];
+        let kind = kinds
+            .into_iter()
+            .find(|(flag, _)| self.flags & flag != 0)
+            .map_or(SegmentKind::Other, |(_, kind)| kind);
+        // A SYN takes up one sequence number, so the data begins one later.
+        let position = self.sequence.wrapping_add(u32::from(kind == SegmentKind::Connect));
+        Segment { caller, server, is_for_server, kind, position, data: self.data }
     }
 
     /// Returns a packet that its receiver could have sent in response.

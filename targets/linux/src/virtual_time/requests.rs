@@ -10,7 +10,7 @@ use crate::disk::{DiskCounters, DiskFaults, DiskModel, PowerCut};
 use crate::net::FrameCounts;
 use history::steps::{Counted, Counting};
 use history::{Access, CrashPoint, LinkFault, ServiceTraffic};
-use requests::{Hit, Rule};
+use requests::{Exchange, Hit, Rule};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -138,6 +138,11 @@ pub enum Request {
     LastData,
     /// Returns the times in this last period that part its requests into equal shares: [`Answer::Moments`].
     Requests(Duration),
+    /// Begins to record the requests of clients, and returns the number of this observation:
+    /// [`Answer::Count`].
+    Observe,
+    /// Ends an observation, and returns a batch of its requests: [`Answer::Exchanges`].
+    TakeExchanges(usize),
     /// Resets the connections of a node with these machines: [`Answer::Count`]. With `accepted_only`, it
     /// resets only those that the node has accepted, at `port` if there is one.
     ResetConnections { host: Host, others: Vec<Host>, accepted_only: bool, port: Option<u16> },
@@ -214,6 +219,8 @@ pub enum Answer {
     Ago(Option<Duration>),
     /// Times since the beginning of a period.
     Moments(Vec<Duration>),
+    /// Requests with their answers. An empty batch means that none are left.
+    Exchanges(Vec<Exchange>),
     /// A thread, if there is one.
     Thread(Option<PausedThread>),
     /// A line for each place at which threads wait.

@@ -6,6 +6,7 @@
 
 use super::frames::{Line, take};
 use super::{Event, FULL_SEGMENT, Id, Log, Opaque, Reader, Switch, is_among};
+use crate::observer::Reception;
 use crate::request::{Doubt, Outcome, Protocol, Purpose, Request};
 use crate::status::Form;
 use std::collections::VecDeque;
@@ -176,6 +177,7 @@ impl Http {
         let read = self.response.read_body(data);
 
         let length = self.response.length + before - data.len();
+        log.events.push(Event::Status(Reception::Status(status)));
         log.events.push(Event::Replaceable { form: Form::Http1 { has_body: method != "HEAD" }, length });
         // The answered request is whole if the caller is not in a body, or has gone on to a later request.
         log.answer(id, outcome(status, self.request.part == Part::Head || !self.waiting.is_empty()));
@@ -184,6 +186,10 @@ impl Http {
 }
 
 impl Reader for Http {
+    fn is_amid_reply(&self) -> bool {
+        self.response.part != Part::Head && self.response.announced.is_some()
+    }
+
     fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
         let before = *data;
         let is_head = self.request.part == Part::Head;

@@ -6,6 +6,7 @@
 use super::frames::{Frame, Framing, take};
 use super::hpack::{Header, Table};
 use super::{Event, Id, Log, Reader, Switch, http, is_among};
+use crate::observer::Reception;
 use crate::request::{Doubt, Outcome, Protocol, Purpose, Request};
 use crate::status::Form;
 use std::collections::BTreeMap;
@@ -240,6 +241,9 @@ impl Reader for Http2 {
         let Some(mut open) = self.open.remove(&message.stream) else { return Ok(()) };
 
         if let Some(outcome) = open.outcome(&message) {
+            let of_grpc = message.numeric_header("grpc-status").map(Reception::GrpcStatus);
+            let status = of_grpc.or(message.numeric_header(":status").map(Reception::Status));
+            log.events.extend(status.map(Event::Status));
             if let Some(form) = open.form(message.stream) {
                 log.events.push(Event::Replaceable { form, length: message.length });
             }

@@ -20,6 +20,7 @@ mod tls;
 pub(super) use mysql::detect_greeting;
 pub(super) use opaque::Opaque;
 
+use super::observer::Reception;
 use super::request::{Outcome, Request};
 use super::status::Form;
 use std::fmt::Debug;
@@ -44,6 +45,11 @@ pub(super) trait Reader: Debug + Send + Duplicate {
 
     /// Returns whether later requests are understood better if all earlier ones were read.
     fn needs_past(&self) -> bool {
+        false
+    }
+
+    /// Returns whether a reply has shown its outcome, but lacks its end.
+    fn is_amid_reply(&self) -> bool {
         false
     }
 
@@ -99,6 +105,8 @@ pub(super) enum Event {
         digest: u64,
         bytes: Option<Vec<u8>>,
     },
+    /// The status of the next answer, in protocols that have one.
+    Status(Reception),
     Answered(Answered),
 }
 

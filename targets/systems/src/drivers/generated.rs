@@ -14,7 +14,10 @@ use std::collections::BTreeMap;
 const MAX_ANSWER: usize = 6 << 20;
 
 /// The headers of an answer that later requests depend on.
-const KEPT_HEADERS: [&str; 3] = ["etag", "location", "retry-after"];
+const KEPT_HEADERS: [&str; 4] = ["etag", "location", "retry-after", "cookie-paths"];
+
+/// Stands for a body that is no text. It has no fields, and equal data need not give equal bytes.
+pub const BINARY: &str = "(binary data)";
 
 #[derive(Default, Deserialize)]
 #[serde(default)]

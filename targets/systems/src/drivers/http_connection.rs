@@ -1,6 +1,7 @@
 //! One HTTP connection, which is never opened again on its own.
 
 use super::budget::{Budget, check_tree, too_large};
+use super::http_content::{decoded, headers_by_name, is_binary};
 use super::http_framing::{Counted, Framing};
 use super::tls::Tls;
 use super::{ClientEndpoint, connect};
@@ -9,7 +10,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::Method;
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::header::{CONTENT_TYPE, HOST, HeaderMap, TRANSFER_ENCODING};
+use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, TRANSFER_ENCODING};
 use hyper_util::rt::TokioIo;
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
@@ -25,7 +26,7 @@ pub struct Request {
     pub method: Method,
     /// The path and the query.
     pub path: String,
-    /// The headers. `Host` and a `Content-Type` for JSON are added unless they are among them.
+    /// The headers. `Host`, and for a body the `Content-Type` of JSON, are added unless they are among them.
     pub headers: HeaderMap,
     /// The body.
     pub body: Bytes,
@@ -36,12 +37,15 @@ pub struct Response {
     /// The status, such as 200.
     pub status: u16,
     /// The headers, by their names in lower case. `cookie` has all cookies that it sets, as a request would
-    /// return them.
+    /// return them, and an empty value for those that it deletes. `cookie-paths` has their paths, and
+    /// `retry-after` is in seconds.
     pub headers: BTreeMap<String, String>,
     /// The body.
     pub text: String,
     /// The body as JSON; `None` if it is something else.
     pub json: Option<Json>,
+    /// Whether the body is no text.
+    pub is_binary: bool,
     /// Whether the body is certainly complete.
     pub is_whole: bool,
 }
@@ -58,7 +62,14 @@ impl Response {
             Some(_) => true,
             None => text.trim().eq_ignore_ascii_case("ok"),
         };
-        Response { status, headers, text, json, is_whole: has_length || has_end }
+        Response {
+            status,
+            is_binary: is_binary(body, &headers),
+            headers,
+            text,
+            json,
+            is_whole: has_length || has_end,
+        }
     }
 }
 
@@ -125,8 +136,9 @@ impl HttpConnection {
         // Some servers close the connection after each response. Then `is_open` must not return true any
         // more.
         let _closed = self.requests.ready().await;
-        check_tree(&body)?;
         let OpenResponse { head, has_length, .. } = response;
+        let body = decoded(body, &head.headers, &mut budget)?;
+        check_tree(&body)?;
         Ok(Response::new(head.status.as_u16(), headers_by_name(&head.headers), &body, has_length))
     }
 
@@ -134,10 +146,15 @@ impl HttpConnection {
     pub async fn begin(&mut self, request: Request) -> io::Result<OpenResponse> {
         self.requests.ready().await.map_err(|error| io::Error::new(io::ErrorKind::NotConnected, error))?;
         let Request { method, path, headers, body } = request;
-        let request =
+        let expects_content = [Method::POST, Method::PUT, Method::PATCH].contains(&method);
+        let mut request =
             hyper::Request::builder().method(method).uri(path).header(HOST, self.address.to_string());
-        let request = request.header(CONTENT_TYPE, "application/json").body(Full::new(body));
-        let mut request = request.map_err(io::Error::other)?;
+        if !body.is_empty() {
+            request = request.header(CONTENT_TYPE, "application/json");
+        } else if expects_content {
+            request = request.header(CONTENT_LENGTH, 0);
+        }
+        let mut request = request.body(Full::new(body)).map_err(io::Error::other)?;
         request.headers_mut().extend(headers);
 
         self.is_broken = true;
@@ -187,25 +204,6 @@ impl HttpConnection {
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
-
-/// Returns the value of [`Response::headers`].
-fn headers_by_name(received: &HeaderMap) -> BTreeMap<String, String> {
-    let mut headers = BTreeMap::new();
-    for (name, value) in received {
-        headers.insert(name.to_string(), String::from_utf8_lossy(value.as_bytes()).into_owned());
-    }
-
-    // The attributes of a cookie follow its first semicolon.
-    let cookies = received
-        .get_all(hyper::header::SET_COOKIE)
-        .iter()
-        .filter_map(|value| value.to_str().ok()?.split(';').next());
-    let cookies = cookies.collect::<Vec<_>>().join("; ");
-    if !cookies.is_empty() {
-        headers.insert("cookie".to_owned(), cookies);
-    }
-    headers
-}
 
 fn is_end_of_connection(error: &(dyn Error + 'static)) -> bool {
     let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());

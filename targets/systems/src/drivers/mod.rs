@@ -10,6 +10,7 @@ pub(crate) mod etcd;
 mod generated;
 mod http;
 pub(crate) mod http_connection;
+mod http_content;
 mod http_framing;
 mod limited_stream;
 #[cfg(test)]

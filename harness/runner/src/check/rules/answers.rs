@@ -1,10 +1,12 @@
-//! Observes whether the nodes send anything to the machine of the clients while a suite runs.
+//! Observes whether the nodes send anything to the machine of the clients while a suite runs, and how they
+//! answer its requests.
 //!
 //! A raw socket that is connected to an address gets a copy of each packet from that address, and of no other
 //! (raw(7)). It needs `CAP_NET_RAW` in the network namespace of the clients. In virtual time, the simulator
 //! knows the packets.
 
 use cluster::Orchestration;
+use linux::net::{Capture, Exchange};
 use linux::virtual_time as world;
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use protocols::rpc::NodeAddresses;
@@ -12,6 +14,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -45,6 +48,7 @@ impl<T> Answer<T> {
 
 /// Receives a copy of the TCP and UDP packets that one node sends to this machine.
 struct Tap {
+    ip: Ipv4Addr,
     /// Raw sockets. They are wrapped in `UdpSocket` only for its methods `connect` and `recv`.
     sockets: Vec<UdpSocket>,
     /// The file in which the node announces the port for Tribunal's own requests, which may change with each
@@ -55,35 +59,62 @@ struct Tap {
     control_ports: BTreeSet<u16>,
 }
 
-/// Runs `work`, and returns its result and when a node last sent data meanwhile.
-pub fn during<T>(variables: &Variables, work: impl FnOnce() -> T) -> (T, Answer<Instant>) {
+/// What the machine of the clients has got from the nodes.
+pub struct Observed {
+    pub answer: Answer<Instant>,
+    /// `None` if its requests cannot be observed.
+    pub exchanges: Option<Vec<Exchange>>,
+}
+
+impl Observed {
+    pub const NOTHING: Observed = Observed { answer: Answer::Unobserved, exchanges: None };
+}
+
+/// Runs `work`, and returns its result and what was observed meanwhile.
+pub fn during<T>(variables: &Variables, work: impl FnOnce() -> T) -> (T, Observed) {
     if world::is_inside() {
         let begin = Instant::now();
-        return (work(), simulated_answer(begin));
+        let observation = world::Request::Observe.send();
+        let result = work();
+        let exchanges = observation.ok().and_then(simulated_exchanges);
+        return (result, Observed { answer: simulated_answer(begin), exchanges });
     }
 
     let taps: Option<Vec<Tap>> = variables.nodes.iter().map(|node| Tap::open(node, variables)).collect();
-    let Some(taps) = taps else {
-        return (work(), Answer::Unobserved);
+    let Some(mut taps) = taps else {
+        return (work(), Observed::NOTHING);
     };
+    let capture = Capture::open(taps.iter().map(|tap| tap.ip).collect());
 
+    let has_ended = AtomicBool::new(false);
     let (working, ended) = mpsc::channel::<()>();
-    thread::scope(|scope| {
-        let listener = scope.spawn(move || listen(taps, &ended));
+    let (result, answer, exchanges) = thread::scope(|scope| {
+        let reader = scope.spawn(|| capture.ok()?.observe(&has_ended).ok());
+        let listener = scope.spawn(|| {
+            let answer = listen(&mut taps, ended);
+            has_ended.store(true, Ordering::Relaxed);
+            answer
+        });
         let result = work();
         drop(working);
-        (result, listener.join().unwrap_or(Answer::Unobserved))
-    })
+        (result, listener.join().unwrap_or(Answer::Unobserved), reader.join().ok().flatten())
+    });
+
+    let is_of_suite = |Exchange { server, .. }: &Exchange| {
+        !taps.iter().any(|tap| tap.ip == *server.ip() && tap.control_ports.contains(&server.port()))
+    };
+    let exchanges = exchanges.map(|all| all.into_iter().filter(is_of_suite).collect());
+    (result, Observed { answer, exchanges })
 }
 
 /// Empties the taps until the channel `ended` closes, and once more after that. Returns when one last had
 /// data.
-fn listen(mut taps: Vec<Tap>, ended: &mpsc::Receiver<()>) -> Answer<Instant> {
+fn listen(taps: &mut [Tap], ended: mpsc::Receiver<()>) -> Answer<Instant> {
     let mut last = Answer::None;
     let mut goes_on = true;
     while goes_on {
         goes_on = ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout);
-        for tap in &mut taps {
+        for tap in &mut *taps {
             if tap.has_data() {
                 last = Answer::At(Instant::now());
             }
@@ -93,11 +124,24 @@ fn listen(mut taps: Vec<Tap>, ended: &mpsc::Receiver<()>) -> Answer<Instant> {
 }
 
 /// Like [`during`], for pods, whose data passes through a relay.
-pub fn of_pods<T>(pods: &Orchestration, work: impl FnOnce() -> T) -> (T, Answer<Instant>) {
+pub fn of_pods<T>(pods: &Orchestration, work: impl FnOnce() -> T) -> (T, Observed) {
     let begin = Instant::now();
     let result = work();
     let last = *pods.last_answer.lock();
-    (result, answer_since(begin, last))
+    (result, Observed { answer: answer_since(begin, last), exchanges: None })
+}
+
+/// Asks the simulator for the exchanges of an observation that it has begun with this answer.
+fn simulated_exchanges(observation: world::Answer) -> Option<Vec<Exchange>> {
+    let world::Answer::Count(number) = observation else { return None };
+    let mut all = Vec::new();
+    loop {
+        match world::Request::TakeExchanges(number).send() {
+            Ok(world::Answer::Exchanges(batch)) if batch.is_empty() => return Some(all),
+            Ok(world::Answer::Exchanges(batch)) => all.extend(batch),
+            _ => return None,
+        }
+    }
 }
 
 /// Asks the simulator for the last answer since `begin`.
@@ -135,7 +179,7 @@ impl Tap {
         let sockets = vec![raw_socket(ip, SockProtocol::Tcp)?, raw_socket(ip, SockProtocol::Udp)?];
 
         let ready = variables.data_of(node).with_file_name("ready");
-        let mut tap = Tap { sockets, ready, control_ports: BTreeSet::new() };
+        let mut tap = Tap { ip, sockets, ready, control_ports: BTreeSet::new() };
         tap.read_control_port();
         Some(tap)
     }

@@ -22,8 +22,14 @@ impl Clock {
 }
 
 /// When a command ran.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Period {
     pub begin: Time,
     pub end: Time,
+}
+
+impl Period {
+    pub fn overlaps(self, other: Period) -> bool {
+        self.begin <= other.end && other.begin <= self.end
+    }
 }

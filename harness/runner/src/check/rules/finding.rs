@@ -7,8 +7,8 @@
 
 use super::clock::Period;
 use super::operations::{argument, as_json};
+use super::suite::explanation::OF_SUITE;
 use super::suite::failures::UNNAMED;
-use super::suite::log::OF_SUITE;
 use crate::spec::rules::{Check, Method, OF_COMMAND};
 use checkers::{Anomaly, Report, fault_spans};
 use history::{History, Time};

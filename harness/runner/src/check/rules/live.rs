@@ -20,6 +20,7 @@ use super::look::{Look, is_usual, look};
 use super::progress::ProgressChecks;
 use super::replicas::ReplicaCheck;
 use super::suite::log::SuiteLog;
+use super::suite::reports::Results;
 use super::suite::{self, Pass};
 use super::test_commands::TestCommands;
 use super::{failed_start, finding, operations, undecided};
@@ -101,6 +102,8 @@ struct Looks {
     /// How the last run of a suite has ended, and its output without colours.
     ending: Ending,
     output: String,
+    /// The report of the runner on that run, if it has written one.
+    results: Option<Results>,
 }
 
 /// A run of a check that has found its rule violated.
@@ -312,16 +315,23 @@ impl LiveChecks {
         self.has_lost_node.store(has_lost_node, Ordering::Relaxed);
 
         // A thread whose sender is dropped without a message skips its last look.
-        for running in &mut self.running {
+        let announce_repair = |running: &mut Running| {
             if let Some(repaired) = running.repaired.take()
                 && let Ok(files) = &files
             {
                 let _ended = repaired.send(files.path());
             }
-        }
+        };
+        // A command that runs once comes last, because the other checks must not see its repetition.
+        self.running
+            .iter_mut()
+            .filter(|running| running.check.method != Method::Scenario)
+            .for_each(announce_repair);
 
         let mut reports = Vec::new();
-        for running in &self.running {
+        for index in 0..self.running.len() {
+            announce_repair(&mut self.running[index]);
+            let running = &self.running[index];
             let mut looks = self.receive(running, stop);
             if let Err(why) = &files {
                 looks.error = Some(why.clone());
@@ -363,7 +373,8 @@ impl Drop for LiveChecks {
 impl Looks {
     fn report(&self, check: &Check, history: &History, cluster: &dyn Cluster) -> Report {
         let report = self.report_of_runs(check, history, cluster);
-        if matches!(check.method, Method::Suite { .. }) { self.suite.with_recovery(report) } else { report }
+        let must_recover = matches!(check.method, Method::Suite { .. }) || !self.suite.failed.is_empty();
+        if must_recover { self.suite.with_recovery(report) } else { report }
     }
 
     fn report_of_runs(&self, check: &Check, history: &History, cluster: &dyn Cluster) -> Report {
@@ -468,7 +479,7 @@ impl Watch {
     /// Sends the result of the trial to `report`, and the result of the whole run after the repairs.
     fn run(self, repaired: &Receiver<PathBuf>, report: &Sender<Looks>) {
         if self.check.method == Method::Scenario {
-            return self.run_once(report);
+            return self.run_once(repaired, report);
         }
         if matches!(self.check.method, Method::Suite { .. }) {
             return self.run_suite(repaired, report);
@@ -522,20 +533,6 @@ impl Watch {
             looks.violation = None;
             looks.error = Some(why);
         }
-        let _ended = report.send(looks);
-    }
-
-    /// Runs the command of a scenario once, when the first faults are in force, and then ends the main phase.
-    fn run_once(self, report: &Sender<Looks>) {
-        let mut looks = Looks::default();
-        let _ended = report.send(Looks::default());
-        while !self.has_begun.load(Ordering::Relaxed) && !self.abort.load(Ordering::Relaxed) {
-            sleep(PAUSE);
-        }
-        sleep(PAUSE);
-
-        self.look(&mut looks, None);
-        self.violated.store(true, Ordering::Relaxed);
         let _ended = report.send(looks);
     }
 

@@ -31,10 +31,12 @@ mod test_commands;
 pub use assertions::held as assertions_held;
 pub use finding::PRINTED;
 pub use look::environment;
+pub use suite::excuses::Controlled;
+pub use suite::explanation::{LAST_LINE, OF_BEGINNING, OF_NODE_LOG, OF_REQUESTS, OF_SUITE};
 pub use suite::first_group;
 pub use suite::log::{
-    EXECUTED, FOLDER as SUITE_FOLDER, LAST_LINE, OF_NODE_LOG, OF_SUITE, SuiteLog, failed_test, is_lasting,
-    is_outage, test_and_last_line,
+    EXCUSED, EXECUTED, FOLDER as SUITE_FOLDER, SuiteLog, failed_test, is_lasting, is_outage,
+    test_and_last_line,
 };
 
 use crate::check::analyze::{self, Analysis, CheckSpec};

@@ -9,11 +9,15 @@
 //! The first two cases are recognised by the summary lines of common test runners.
 
 pub mod ending;
+pub mod excuses;
+pub mod explanation;
 pub mod failures;
 pub mod in_service;
 pub mod leftovers;
 pub mod log;
 mod names;
+pub mod outages;
+pub mod reports;
 
 use super::answers::Answer;
 use crate::check::fault_results::{FaultAttempt, FaultResult};

@@ -154,6 +154,10 @@ impl Classic {
         if self.family == Family::Commit && !has_guarantee(system, "rw") {
             return Some(("isolation", "the system has no guarantee for the workload rw"));
         }
+        let judges_reads = ["register", "atomic", "set-full"].iter().any(|name| has_guarantee(system, name));
+        if !judges_reads && has_guarantee(system, "set") && self.text.contains(": read ") {
+            return Some(("stale reads", "the system has no guarantee for the workload set-full"));
+        }
         None
     }
 }

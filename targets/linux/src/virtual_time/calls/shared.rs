@@ -94,6 +94,8 @@ impl Shared {
                 Answer::Ago(network.last_data.map(|then| Duration::from_nanos(network.now - then)))
             }
             Request::Requests(period) => Answer::Moments(network.moments_of_requests(period)),
+            Request::Observe => Answer::Count(network.begin_observation()),
+            Request::TakeExchanges(number) => Answer::Exchanges(network.take_exchanges(number)),
             Request::TakePackets => {
                 let count = network.traced.len().min(PACKETS_PER_ANSWER);
                 Answer::Packets(network.now, network.traced.drain(..count).collect())

@@ -95,6 +95,7 @@ impl Network {
     }
 
     fn arrive(&mut self, packet: Packet) {
+        self.observe(&packet, true);
         if packet.is_data_for_clients(self) {
             self.last_data = Some(self.now);
         }

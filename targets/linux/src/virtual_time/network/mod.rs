@@ -15,6 +15,7 @@ mod containers;
 mod delivery;
 mod exchange;
 mod links;
+mod observation;
 mod operations;
 mod ports;
 mod socket;
@@ -64,6 +65,8 @@ pub struct Network {
     clients: BTreeSet<Host>,
     /// `None` without containers.
     busy_polls: Option<busy_polls::BusyPolls>,
+    /// What the clients have asked while test suites ran, by the numbers of these observations.
+    observations: BTreeMap<usize, observation::Observation>,
     /// When the last requests were sent.
     requests: VecDeque<u64>,
     /// The faults of requests and connections by their numbers, and the packets that they delay.
@@ -150,6 +153,7 @@ impl Network {
             fixed: Vec::new(),
             clients: BTreeSet::new(),
             busy_polls: None,
+            observations: BTreeMap::new(),
             requests: VecDeque::new(),
             woken: BTreeSet::new(),
             traced: VecDeque::new(),
@@ -372,6 +376,7 @@ impl Network {
         let Ok(receiver) = ports::route(host, to.ip()) else { return };
         let packet = Packet { hosts: (host, receiver), from, to, body };
         self.record_datagram(&packet, Recorder::send_datagram);
+        self.observe(&packet, false);
         if let Some(packet) = self.tamper(packet, false) {
             self.carry(packet);
         }

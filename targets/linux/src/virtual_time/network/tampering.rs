@@ -17,17 +17,15 @@ use std::time::Duration;
 const ABSORBED: u64 = 1 << 20;
 
 impl Network {
-    /// Returns what goes on in place of a packet that arrives at a server or leaves it; `None` if the packet
-    /// is dropped or delayed. Other packets stay as they are.
-    pub(super) fn tamper(&mut self, packet: Packet, is_arriving: bool) -> Option<Packet> {
-        let Body::Segment { is_for_caller, segment, .. } = &packet.body else { return Some(packet) };
-        let (SocketAddr::V4(from), SocketAddr::V4(to)) = (packet.from, packet.to) else {
-            return Some(packet);
-        };
+    /// Returns the segment in a packet; `None` if it only acknowledges, is no TCP in IPv4, or belongs to
+    /// Tribunal's own requests.
+    pub(super) fn segment_of<'p>(&self, packet: &'p Packet) -> Option<requests::Segment<'p>> {
+        let Body::Segment { is_for_caller, segment, .. } = &packet.body else { return None };
+        let (SocketAddr::V4(from), SocketAddr::V4(to)) = (packet.from, packet.to) else { return None };
         let is_for_server = !*is_for_caller;
         let (caller, server) = if is_for_server { (from, to) } else { (to, from) };
-        if is_for_server != is_arriving || server.port() == self.control_port {
-            return Some(packet);
+        if server.port() == self.control_port {
+            return None;
         }
 
         let (kind, position, data) = match segment {
@@ -36,10 +34,18 @@ impl Network {
             Segment::Data { offset, bytes, is_last, .. } => {
                 (if *is_last { SegmentKind::End } else { SegmentKind::Other }, *offset as u32, &bytes[..])
             }
-            Segment::Ack { .. } | Segment::Probe => return Some(packet),
+            Segment::Ack { .. } | Segment::Probe => return None,
         };
         let caller = self.caller_in_faults(caller);
-        let seen = requests::Segment { caller, server, is_for_server, kind, position, data };
+        Some(requests::Segment { caller, server, is_for_server, kind, position, data })
+    }
+
+    /// Returns what goes on in place of a packet that arrives at a server or leaves it; `None` if the packet
+    /// is dropped or delayed. Other packets stay as they are.
+    pub(super) fn tamper(&mut self, packet: Packet, is_arriving: bool) -> Option<Packet> {
+        let Some(seen) = self.segment_of(&packet).filter(|seen| seen.is_for_server == is_arriving) else {
+            return Some(packet);
+        };
         if let Some(witness) = &mut self.witness {
             witness.observe(seen);
         }

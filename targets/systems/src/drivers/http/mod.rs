@@ -382,8 +382,10 @@ impl Connection {
         }
         let method = method.parse().map_err(|_| invalid("method"))?;
         let request = Request { method, path: path.to_owned(), headers, body: body.into() };
-        let Response { status, text, headers, .. } = self.http.send(request).await.map_err(unknown)?;
-        Ok(generated::answered(&self.endpoint, status, &text, &headers))
+        let Response { status, text, headers, is_binary, .. } =
+            self.http.send(request).await.map_err(unknown)?;
+        let body = if is_binary { generated::BINARY } else { &text };
+        Ok(generated::answered(&self.endpoint, status, body, &headers))
     }
 
     /// Opens a new connection if the server has closed this one after a response. No change is open at that

@@ -8,16 +8,21 @@
 //! *script*. A *control run* has no faults, but kills the suite at given moments. It shows whether a test
 //! fails only because of data that an interrupted pass has left behind.
 
-use super::super::answers::{self, Answer};
+use super::super::answers::{self, Observed};
 use super::super::clock::Period;
 use super::super::look::{self, Look};
+use super::super::suite::excuses::Controlled;
 use super::super::suite::failures::{UNNAMED, as_shown};
 use super::super::suite::log::{self, FailedPass, RecoveryPass, SuiteLog};
+use super::super::suite::outages::{Met, Traffic};
+use super::super::suite::reports::{self, Timing};
 use super::super::suite::{self, Pass, ending};
 use super::{Looks, PAUSE, Violation, Watch};
 use crate::check::stalls::logs::Log;
-use crate::spec::suite::Ending;
+use crate::spec::rules::Method;
+use crate::spec::suite::{Control, Ending};
 use crate::store::files;
+use linux::net::Exchange;
 use linux::virtual_time::{self as world, is_inside};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -46,11 +51,24 @@ const PATIENCE: Duration = Duration::from_secs(45);
 const MAX_OUTPUTS: usize = 20;
 /// The number of bytes that are kept of each output.
 const MAX_OUTPUT: usize = 8 << 20;
+/// How far the times in the report of a runner may be off: in the simulator, and on a busy machine.
+const SIMULATED_SLACK: Duration = Duration::from_millis(1);
+const REAL_SLACK: Duration = Duration::from_millis(100);
+
+impl Looks {
+    /// Returns the tests that have passed in the last pass, as far as they are named.
+    fn passed_tests(&self) -> BTreeSet<String> {
+        self.results
+            .as_ref()
+            .map_or_else(|| ending::passed_tests(&self.output), |results| results.passed.clone())
+    }
+}
 
 impl Watch {
     /// Runs all passes. Sends the result of the baseline passes to `report`, and the result of the whole run
     /// at the end. A message on `repaired` means that all faults are repaired.
     pub(super) fn run_suite(mut self, repaired: &Receiver<PathBuf>, report: &Sender<Looks>) {
+        self.ask_for_report();
         let mut trial = Looks::default();
         match self.check.suite.baseline.clone() {
             Some(baseline) => trial.suite.baseline = baseline,
@@ -73,22 +91,10 @@ impl Watch {
             self.check.timeout = self.check.timeout.min(slowest + PATIENCE);
         }
 
-        while !self.has_begun.load(Ordering::Relaxed) && !self.abort.load(Ordering::Relaxed) {
-            sleep(Duration::from_millis(1));
-        }
+        self.await_beginning(Duration::from_millis(1));
         let is_repaired = match &self.check.suite.control {
             Some(control) => {
-                // Begin with a complete pass, as the original run did, because the first pass may set
-                // something up.
-                if self.pass(&mut looks, self.check.timeout).is_some() {
-                    // The damage of the original run has reached the control run, for example through a file
-                    // outside the nodes.
-                    looks.error = Some("it fails before any interruption".to_owned());
-                } else {
-                    for moment in &control.interruptions {
-                        self.pass(&mut looks, *moment);
-                    }
-                }
+                self.run_control(control, &mut looks);
                 self.jobs.fetch_sub(1, Ordering::Relaxed);
                 repaired.recv().is_ok()
             }
@@ -102,6 +108,74 @@ impl Watch {
         let _ended = report.send(looks);
     }
 
+    /// Runs the command of `--step` once, when its faults are in force, and then ends the main phase. If it
+    /// fails in an outage, it runs again after the repair, to show that the system is not stuck.
+    pub(super) fn run_once(mut self, repaired: &Receiver<PathBuf>, report: &Sender<Looks>) {
+        self.ask_for_report();
+        let _ended = report.send(Looks::default());
+        self.await_beginning(PAUSE);
+        sleep(PAUSE);
+
+        let mut looks = Looks::default();
+        let failed = self.pass(&mut looks, self.check.timeout);
+        self.violated.store(true, Ordering::Relaxed);
+        looks.suite.failed.extend(failed);
+        // All runs of a seed are equal up to their first failure, so the one without any is the control.
+        looks.suite.conclude_suspects(Controlled::WrongResult, |_, _| true);
+
+        let may_be_excused = !looks.suite.failed.is_empty() && looks.suite.controlled.is_empty();
+        if may_be_excused && repaired.recv().is_ok() {
+            looks.is_runner = true;
+            self.await_recovery(&mut looks);
+            // The command may not be made to run twice on the same data.
+            let repeated = looks.suite.failed.iter().filter(|pass| pass.is_after_repair);
+            let answered =
+                repeated.flat_map(|pass| &pass.failures).filter(|failure| !failure.met.is_excuse());
+            looks.suite.doubtful = answered.map(|failure| failure.test.clone()).collect();
+        }
+        let _ended = report.send(looks);
+    }
+
+    fn await_beginning(&self, interval: Duration) {
+        while !self.has_begun.load(Ordering::Relaxed) && !self.abort.load(Ordering::Relaxed) {
+            sleep(interval);
+        }
+    }
+
+    /// Changes the command, so that a known runner writes its report. One in a container cannot reach the run
+    /// directory.
+    fn ask_for_report(&mut self) {
+        if self.check.in_service.is_some() || files::create_directory(&self.directory, log::FOLDER).is_err() {
+            return;
+        }
+        if let Some(text) = reports::ask(&mut self.check.command, &self.directory) {
+            self.store(reports::NEXTEST_FILE, text.as_bytes());
+        }
+        if !self.check.command.iter().any(|word| word.contains("junit")) {
+            self.check.environment.extend(reports::variable_of_pytest(&self.directory));
+        }
+    }
+
+    /// Runs the passes of a control run.
+    fn run_control(&self, control: &Control, looks: &mut Looks) {
+        // Begin with a complete pass, as the original run did, because the first pass may set something up.
+        if let Some(failed) = self.pass(looks, self.check.timeout) {
+            // The suite is flaky, or the damage of the original run has reached the control run, for example
+            // through a file outside the nodes.
+            looks.error = Some("it fails before any interruption".to_owned());
+            return looks.suite.failed.push(failed);
+        }
+        for round in 0..control.interruptions.len().max(control.whole_passes) {
+            if let Some(moment) = control.interruptions.get(round) {
+                self.pass(looks, *moment);
+            }
+            if round < control.whole_passes {
+                let failed = self.pass(looks, self.check.timeout);
+                looks.suite.failed.extend(failed);
+            }
+        }
+    }
+
     /// Learns how the suite behaves without faults. It runs twice, because a suite that cannot run twice on
     /// the same data would seem to fail because of the faults.
     fn try_suite(&self, trial: &mut Looks) {
@@ -111,7 +185,7 @@ impl Watch {
             let begin = Instant::now();
             let failed = self.pass(trial, self.check.timeout);
 
-            let passed = ending::passed_tests(&trial.output);
+            let passed = trial.passed_tests();
             if let Some(first) = usual {
                 trial.suite.passed_before.retain(|test| passed.contains(test));
                 usual = Some(first.common(trial.ending));
@@ -240,7 +314,7 @@ impl Watch {
                     delay_ms: delay.as_millis() as u64,
                     number: number + 1,
                     ending: looks.ending,
-                    passed: ending::passed_tests(&looks.output),
+                    passed: looks.passed_tests(),
                     hides_skipped_tests: ending::hides_skipped_tests(&looks.output),
                 });
                 if looks.suite.shortfall(looks.ending).is_none() {
@@ -267,24 +341,20 @@ impl Watch {
             runs.begin();
         }
         let logs: Vec<Log<'_>> = Log::all(&self.directory).into_iter().map(Log::at_end).collect();
+        let begun = jiff::Timestamp::now();
         let begin = self.clock.now();
-        let (finished, answer) = self.run_observed(limit);
-        let end = self.clock.now();
-
-        looks.output.clear();
-        looks.ending = Ending::default();
-        if let Ok(finished) = &finished {
-            looks.output = as_shown(&format!("{}\n{}", finished.output.trim_end(), finished.errors));
-            looks.ending = ending::read(finished.status.code().unwrap_or(0).cast_unsigned(), &looks.output);
-        }
-        looks.is_runner |= suite::is_of_runner(&looks.output);
+        let ((mut finished, end), Observed { answer, exchanges }) = self.run_observed(limit);
+        let period = Period { begin, end };
+        let slack = if is_inside() { SIMULATED_SLACK } else { REAL_SLACK };
+        self.read_results(looks, finished.as_mut().ok(), Timing { pass: period, begun, slack });
 
         let is_late = finished.is_err() && end.since(begin) >= limit;
+        let has_ended = finished.is_ok();
         let look = match finished {
             Ok(finished) => look::of_suite(finished),
             Err(why) => Look::Blind(why),
         };
-        let period = Period { begin, end };
+        let is_cut_off = !has_ended || matches!(look, Look::Blind(_));
         let mut failed = match look {
             Look::Holds => None,
             Look::Violated(output) => self.failed_pass(looks, &output, period),
@@ -302,7 +372,9 @@ impl Watch {
 
         if let Some(pass) = &mut failed {
             pass.node_errors = logs.iter().filter_map(Log::last_error).collect();
+            self.assess_traffic(pass, exchanges.as_deref(), is_cut_off);
         }
+        looks.suite.passes += 1;
 
         let has_passed = failed.is_none() && looks.error.is_none();
         if let Some(runs) = &self.runs {
@@ -315,15 +387,58 @@ impl Watch {
         failed
     }
 
-    /// Runs the suite for at most `limit`. Also returns when a node last answered, if that can be observed.
-    fn run_observed(&self, limit: Duration) -> (Result<Finished, String>, Answer<Instant>) {
+    /// Notes in `looks` what the output of a pass and the report of its runner show. The events of Go are
+    /// replaced by their text.
+    fn read_results(&self, looks: &mut Looks, finished: Option<&mut Finished>, timing: Timing) {
+        let junit = files::read_text(&self.directory, reports::JUNIT_FILE);
+        let _absent = std::fs::remove_file(self.directory.join(reports::JUNIT_FILE));
+        looks.output.clear();
+        looks.ending = Ending::default();
+        looks.results = None;
+        let Some(finished) = finished else { return };
+
+        if let Some((results, text)) = reports::of_go(&finished.output, timing) {
+            looks.results = Some(results);
+            finished.output = text;
+        }
+        looks.output = as_shown(&format!("{}\n{}", finished.output.trim_end(), finished.errors));
+        looks.ending = ending::read(finished.status.code().unwrap_or(0).cast_unsigned(), &looks.output);
+        if let Ok(junit) = junit {
+            looks.results = reports::of_junit(&junit, &looks.output, looks.ending, timing);
+        }
+        if let Some(results) = &looks.results {
+            looks.ending = Ending { executed: results.executed, failed: results.failed, ..looks.ending };
+        }
+        looks.is_runner |= looks.results.is_some() || suite::is_of_runner(&looks.output);
+    }
+
+    /// Notes what each failed test of a pass has got from the system. A pass that `is_cut_off` has hung, or
+    /// was killed with its service.
+    fn assess_traffic(&self, pass: &mut FailedPass, exchanges: Option<&[Exchange]>, is_cut_off: bool) {
+        let traffic = Traffic {
+            pass: Period { begin: pass.begin, end: pass.end },
+            exchanges,
+            nodes: &self.variables.nodes,
+            excuses_waiting: self.check.method != Method::Scenario,
+            has_several_tests: pass.ending.executed > 1,
+        };
+        traffic.assess(&mut pass.failures);
+        if is_cut_off {
+            for failure in &mut pass.failures {
+                failure.met = Met::Outage;
+            }
+        }
+    }
+
+    /// Runs the suite for at most `limit`. Returns its result, when it ended, and what was observed.
+    fn run_observed(&self, limit: Duration) -> ((Result<Finished, String>, history::Time), Observed) {
         let is_observed = !self.is_relayed
             && self.check.in_service.as_ref().is_none_or(|service| service.has_own_container && is_inside());
-        let run = || look::run_suite(&self.check, &self.variables, limit, &self.abort);
+        let run = || (look::run_suite(&self.check, &self.variables, limit, &self.abort), self.clock.now());
         match &self.pods {
             Some(pods) => answers::of_pods(pods, run),
             None if is_observed => answers::during(&self.variables, run),
-            None => (run(), Answer::Unobserved),
+            None => (run(), Observed::NOTHING),
         }
     }
 
@@ -331,6 +446,11 @@ impl Watch {
     /// tests also fail without faults.
     fn failed_pass(&self, looks: &Looks, output: &str, period: Period) -> Option<FailedPass> {
         let mut pass = FailedPass::new(output, looks.ending, period);
+        if let Some(results) = looks.results.as_ref().filter(|results| !results.failures.is_empty()) {
+            pass.failures.clone_from(&results.failures);
+            pass.has_successes = !results.passed.is_empty();
+        }
+        pass.number = looks.suite.passes;
         pass.is_after_repair = looks.is_repaired;
         pass.set_aside(&looks.suite.baseline, &looks.output);
         if pass.failures.is_empty() {

@@ -1,4 +1,5 @@
-//! Reads from the output of a test runner which tests have failed, how, and where.
+//! Reads from the output of a test runner which tests have failed, how, and where. That is needed for runners
+//! that write no report, and for those inside a script or a container, which cannot be asked for one.
 //!
 //! Each supported runner has two regexes in `RUNNERS`. One finds the lines that report a failed test. The
 //! other finds the headings that split the output into a section for each test. The section of a failed test
@@ -6,9 +7,12 @@
 //! failures with the same test and kind count as the same failure. If no runner matches, the whole output is
 //! one failure with the name [`UNNAMED`].
 
+use super::super::clock::Period;
 use super::names::{self, FullNames, Reported};
+use super::outages::Met;
 use super::{first_group, plain};
 use crate::check::signs::masked;
+use history::Time;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -26,7 +30,7 @@ const LAST_LINES: usize = 22;
 const LONGEST_LINE: usize = 300;
 const MAX_FAILURES: usize = 500;
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
     /// The name under which the runner reports it. Known findings have this name.
     pub test: String,
@@ -38,17 +42,39 @@ pub struct Failure {
     pub kind: String,
     /// The part of the output that belongs to it.
     pub traceback: String,
+    /// When the test ran, if the report of its runner shows that.
+    #[serde(skip)]
+    pub period: Option<Period>,
+    #[serde(default)]
+    pub met: Met,
+    /// The times and descriptions of some of its requests.
+    #[serde(default)]
+    pub requests: Vec<(Time, String)>,
+    /// The description of its first request that has met an outage.
+    #[serde(default)]
+    pub outage: Option<String>,
 }
 
 impl Failure {
+    /// Returns the failure of a test in this file, which may be empty. It has no full names yet.
+    pub fn named(test: &str, file: &str, traceback: &str) -> Failure {
+        let traceback = as_shown(traceback);
+        Failure {
+            test: test.to_owned(),
+            kind: kind(&traceback, file),
+            traceback: excerpt(&traceback, FIRST_LINES, LAST_LINES),
+            ..Failure::default()
+        }
+    }
+
     /// Returns the failure of a command that names no test.
     pub fn unnamed(output: &str) -> Failure {
         Failure {
             test: UNNAMED.to_owned(),
-            full_names: BTreeSet::new(),
             // Numbers are masked, except for 0 and 1: a count of none, one or many points to different bugs.
             kind: masked(last_line(output), &["0", "1"]).chars().take(LONGEST_LINE).collect(),
             traceback: excerpt(output, 0, FIRST_LINES + LAST_LINES),
+            ..Failure::default()
         }
     }
 
@@ -72,6 +98,11 @@ impl Failure {
             Err(_) => word.len() > 1 && word.chars().all(char::is_alphabetic),
         });
         telling.collect()
+    }
+
+    /// Returns whether the test has judged a result, as opposed to raising an exception.
+    pub fn is_of_assertion(&self) -> bool {
+        exception(&self.traceback).is_none_or(|(name, _)| name.starts_with("Assertion"))
     }
 
     /// Returns whether the test could not reach the system, or got no answer.
@@ -190,12 +221,8 @@ pub fn read(output: &str) -> Vec<Failure> {
                 Some(traceback) => traceback,
                 None => without_section(output, reported.line, index, reports.len()),
             };
-            failures.push(Failure {
-                test: reported.test.to_owned(),
-                full_names: full_names.into_iter().collect(),
-                kind: kind(&traceback, file),
-                traceback: excerpt(&traceback, FIRST_LINES, LAST_LINES),
-            });
+            let failure = Failure::named(reported.test, file, &traceback);
+            failures.push(Failure { full_names: full_names.into_iter().collect(), ..failure });
         }
     }
 

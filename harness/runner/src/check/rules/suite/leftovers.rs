@@ -31,6 +31,11 @@ impl SuiteLog {
         self.unexplained().any(|(_, failure)| !failure.is_of_connection())
     }
 
+    /// Returns whether a pass has failed before that of a suspect, and so may have left data behind.
+    pub fn may_suspects_have_leftovers(&self) -> bool {
+        self.suspects().any(|(pass, _)| self.failed[0].number < pass.number)
+    }
+
     /// Plans up to two control runs. Returns a list for each, with the time after which each of its passes is
     /// killed. `is_exact` is whether the target repeats its timing.
     pub fn controls(&self, faults: &[FaultAttempt], is_exact: bool) -> Vec<Vec<Duration>> {

@@ -10,7 +10,9 @@
 //! lists of known findings contain these names.
 
 use super::super::clock::Period;
-use super::super::finding::{anomaly, faults_between};
+use super::super::finding::faults_between;
+use super::excuses::Controlled;
+use super::explanation::{self, LAST_LINE};
 use super::failures::{self, CONNECTION_ERROR, Failure, UNNAMED};
 use crate::spec::rules::{Check, OF_COMMAND};
 use crate::spec::suite::{Baseline, Ending};
@@ -19,7 +21,7 @@ use checkers::own_model::{NOT_RECOVERED, RECOVERED};
 use checkers::{Anomaly, Report, Verdict};
 use history::{History, NodeId, Time};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The folder of a run with the logs of its suites, and the outputs of failed passes.
@@ -28,16 +30,10 @@ pub const FOLDER: &str = "suite";
 pub const USUAL_OUTPUT: &str = "suite/without-faults.log";
 /// The name of the measure with the number of tests that the suite executes without faults.
 pub const EXECUTED: &str = "tests";
-/// How the explanation of each failure of a command begins.
-pub const OF_SUITE: &str = "The command ran from";
-/// What precedes the last line of the command's output in such an explanation.
-pub const LAST_LINE: &str = "Its last line: ";
-/// The largest number of characters that are kept of that line.
+/// The name of the measure with a failure that an outage excuses.
+pub const EXCUSED: &str = "excused";
+/// The largest number of characters that are kept of the last line of an output.
 const LONGEST_LAST_LINE: usize = 1_000;
-/// How each line of such an explanation begins that quotes the log of a node.
-pub const OF_NODE_LOG: &str = "Meanwhile, ";
-/// The largest number of nodes whose logs are quoted.
-const QUOTED_NODES: usize = 3;
 /// The two values of `WHEN` in the name of an anomaly.
 const DURING: &str = "during a fault";
 const AFTER: &str = "after the repair";
@@ -53,6 +49,12 @@ pub struct SuiteLog {
     /// The tests that may also fail because of leftover data, although no control run has shown it.
     #[serde(default)]
     pub doubtful: BTreeSet<String>,
+    /// What control runs have shown about the failures that met no outage, by the names of these.
+    #[serde(default)]
+    pub controlled: BTreeMap<String, Controlled>,
+    /// The number of all passes after those without faults.
+    #[serde(default)]
+    pub passes: u32,
     /// The tests that the runner has named as passed in both passes without faults.
     #[serde(default)]
     pub passed_before: BTreeSet<String>,
@@ -82,6 +84,9 @@ impl RecoveryPass {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct FailedPass {
+    /// The number of passes before it.
+    #[serde(default)]
+    pub number: u32,
     pub begin: Time,
     pub end: Time,
     pub is_after_repair: bool,
@@ -105,6 +110,7 @@ impl FailedPass {
     pub fn new(text: &str, ending: Ending, Period { begin, end }: Period) -> FailedPass {
         let (status, output) = text.split_once('\n').unwrap_or((text, ""));
         FailedPass {
+            number: 0,
             begin,
             end,
             is_after_repair: false,
@@ -129,23 +135,6 @@ impl FailedPass {
         if self.failures.is_empty() && self.ending.has_more_failures(usual) {
             self.failures.push(Failure::unnamed(output));
         }
-    }
-
-    /// Returns the anomaly for one of its failures. `sequel` is the second sentence of the explanation.
-    fn anomaly(&self, failure: &Failure, when: &str, sequel: &str, faults: Vec<usize>) -> Anomaly {
-        let FailedPass { begin, end, status, last_line, .. } = self;
-        let file =
-            self.file.as_ref().map(|file| format!(" Its whole output is in {file} in the run directory."));
-        let quoted = self.node_errors.iter().take(QUOTED_NODES);
-        let logs: String =
-            quoted.map(|(node, line)| format!("{OF_NODE_LOG}{node} logged: {line}\n")).collect();
-        let story = format!(
-            "{OF_SUITE} {begin} to {end}, and ended with {status}. {sequel}{}\n{}\n{logs}{LAST_LINE}{last_line}",
-            file.unwrap_or_default(),
-            textwrap::indent(&failure.traceback, "    ")
-        );
-        let kind = if failure.kind.is_empty() { status } else { &failure.kind };
-        anomaly(&format!("{} [{kind}; {when}]", failure.test), story, faults)
     }
 }
 
@@ -187,16 +176,6 @@ fn contains_name(text: &str, name: &str) -> bool {
 
 fn is_of_identifier(character: char) -> bool {
     character.is_alphanumeric() || character == '_'
-}
-
-/// Returns how a summary names an excused failure.
-fn name_of_excused(Failure { test, kind, .. }: &Failure) -> String {
-    match (test.as_str(), kind.as_str()) {
-        (UNNAMED, "") => "a failure without output".to_owned(),
-        (UNNAMED, _) => format!("the failure {kind:?}"),
-        (_, "") => test.clone(),
-        _ => format!("{test} [{kind}]"),
-    }
 }
 
 impl SuiteLog {
@@ -256,6 +235,13 @@ impl SuiteLog {
             return Some(format!(
                 "{test} passed without faults, but not after the repair; let it fail instead of being skipped"
             ));
+        }
+        if ending.code != 0 && ending.failed == 0 {
+            return Some(
+                "the tests that are set aside may hide another failure, because their runner has written no report \
+                 and counts no failures; use `go test -json`, or fix or deselect these tests"
+                    .to_owned(),
+            );
         }
         if ending.code != 0 && !self.is_still_failing && ending.has_other_lines(usual) {
             return Some(format!(
@@ -341,28 +327,13 @@ impl SuiteLog {
         named.collect()
     }
 
-    /// Returns the failures that `--expect recovery` excuses although they could be wrong results.
-    pub fn excused(&self) -> BTreeSet<String> {
-        let mut names = BTreeSet::new();
-        for failure in self.failed.iter().flat_map(|pass| &pass.failures) {
-            if failure.is_of_connection() || failure.is_among(&self.leftovers) {
-                continue;
-            }
-            let is_lasting = self.unexplained().any(|(_, last)| last.is_like(failure));
-            if !is_lasting {
-                names.insert(name_of_excused(failure));
-            }
-        }
-        names
-    }
-
     /// Names an excused failure, as the end of a summary.
     fn remark_on_excused(&self) -> String {
         let names = self.excused();
         let Some(first) = names.first() else { return String::new() };
 
         let others = if names.len() > 1 { format!(" and {} more", names.len() - 1) } else { String::new() };
-        format!("; --expect recovery excuses {first}{others}, so look for wrong results in {FOLDER}/")
+        format!("; --expect recovery excuses {first}{others} by a likely outage; see {FOLDER}/")
     }
 
     /// Returns one anomaly for each distinct failure (by test and kind) that no longer occurs in the last
@@ -379,11 +350,39 @@ impl SuiteLog {
             for failure in &pass.failures {
                 if named.insert((&failure.test, &failure.kind)) {
                     let faults = faults_between(history, pass.begin, pass.end);
-                    anomalies.push(pass.anomaly(failure, DURING, sequel, faults));
+                    anomalies.push(pass.anomaly(failure, DURING, [sequel, ""], faults, history));
                 }
             }
         }
         anomalies
+    }
+
+    /// Returns an anomaly for each test that has failed without an outage.
+    fn anomalies_of_wrong_results(&self, history: &History) -> Vec<Anomaly> {
+        let sequel = "The test met no outage: each of its requests was answered without an error. It passes without \
+                      faults, so it has seen a wrong result, or does not wait for background work.";
+        let anomalies = self.wrong_results().into_iter().map(|(pass, failure)| {
+            pass.anomaly(
+                failure,
+                DURING,
+                [sequel, ""],
+                faults_between(history, pass.begin, pass.end),
+                history,
+            )
+        });
+        anomalies.collect()
+    }
+
+    /// Returns the line that says since when a test fails in this way, unless no fault has come after that.
+    fn beginning_of(&self, failure: &Failure, history: &History) -> Option<String> {
+        let mut latest_first = self.failed.iter().rev();
+        let last = latest_first.next()?;
+        let streak = latest_first.zip(1..).take_while(|(pass, distance)| {
+            pass.number + distance == last.number && pass.failures.iter().any(|other| other.is_like(failure))
+        });
+        let (first, _) = streak.last()?;
+        let [until_then, all] = [first, last].map(|pass| faults_between(history, Time::ZERO, pass.end));
+        (until_then != all).then(|| explanation::beginning(first, history))
     }
 
     /// Returns the report of the suite; `None` if no pass has failed.
@@ -397,16 +396,21 @@ impl SuiteLog {
 
         let mut anomalies = Vec::new();
         for (pass, failure) in self.lasting() {
-            anomalies.push(pass.anomaly(failure, AFTER, &sequel, all_faults.clone()));
+            let beginning = self.beginning_of(failure, history).unwrap_or_default();
+            anomalies.push(pass.anomaly(failure, AFTER, [&sequel, &beginning], all_faults.clone(), history));
         }
         let is_broken = !anomalies.is_empty();
-        if !check.expects_recovery {
+        if check.expects_recovery {
+            anomalies.extend(self.anomalies_of_wrong_results(history));
+        } else {
             anomalies.extend(self.anomalies_during_faults(history));
         }
 
         let first = self.failed[0].end;
         let summary = if is_broken {
             format!("still broken after the repair; it first failed at {first}{remarks}")
+        } else if check.expects_recovery && !anomalies.is_empty() {
+            format!("a test has failed although it met no outage{remarks}")
         } else if self.recovery_evidence().is_err() {
             format!("first failed at {first} during a fault, and its recovery is unknown{remarks}")
         } else {
@@ -418,10 +422,14 @@ impl SuiteLog {
             };
             format!("first failed at {first} during a fault, then recovered{delay}{remarks}")
         };
-        if anomalies.is_empty() {
-            Some(Report::valid(&check.name, summary + &self.remark_on_excused()))
-        } else {
-            Some(Report::invalid(&check.name, summary, anomalies))
+        if !anomalies.is_empty() {
+            return Some(Report::invalid(&check.name, summary, anomalies));
         }
+        if let Some(why) = self.why_undecided() {
+            return Some(Report::unknown(&check.name, why + &remarks));
+        }
+        let report = Report::valid(&check.name, summary + &self.remark_on_excused());
+        let outage = self.failed[0].failures.first().and_then(|failure| failure.outage.as_deref());
+        Some(report.measure(EXCUSED, outage.unwrap_or("no answer")))
     }
 }

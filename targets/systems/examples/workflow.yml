@@ -1,0 +1,39 @@
+# A pull request and a night run the same sweep, with another budget (docs/guides/ci.md).
+name: tribunal
+on:
+  pull_request:
+  schedule: [{ cron: "17 2 * * *" }]
+permissions:
+  contents: read
+jobs:
+  sweep:
+    runs-on: ubuntu-latest
+    env:
+      BUDGET: ${{ github.event_name == 'schedule' && '60m' || '5m' }}
+    steps:
+      - uses: actions/checkout@v4
+      - name: Install Tribunal from a release of this repository
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          gh release download tribunal-VERSION --pattern "tribunal_*_$(dpkg --print-architecture).deb" --output "$RUNNER_TEMP/tribunal.deb"
+          sudo apt-get install -y "$RUNNER_TEMP/tribunal.deb"
+      - name: Allow the namespaces of the simulator
+        if: runner.environment == 'github-hosted'
+        run: sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
+      - name: Get the images
+        run: docker compose pull --ignore-buildable && docker compose build
+      # Add a step here that installs what your tests need.
+      - name: Sweep
+        run: |
+          COMMAND
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: tribunal
+          path: |
+            store
+            !store/**/latest/**
+            !store/**/nodes/*/data/**
+            !store/**/nodes/volumes/**
+            !store/**/*:*
