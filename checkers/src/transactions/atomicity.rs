@@ -175,7 +175,8 @@ fn with_times_in_doubt(report: Report, logs: &Logs<'_>) -> Report {
     if logs.records.iter().all(|record| record.time.is_none()) {
         return report;
     }
-    let mut times: Vec<u64> = logs.attempts.values().flat_map(Attempt::times_in_doubt).collect();
+    let mut times: Vec<u64> =
+        logs.attempts.values().flat_map(|attempt| attempt.times_in_doubt(|_| true)).collect();
     times.sort_unstable();
     let [median, high, longest] = [0.5, 0.99, 1.0].map(|share| history::quantile(&times, share).unwrap_or(0));
     let blocked = times.iter().filter(|time_in_doubt| **time_in_doubt > BLOCKED_MS).count();
@@ -184,12 +185,15 @@ fn with_times_in_doubt(report: Report, logs: &Logs<'_>) -> Report {
         .measure("time in doubt, 50/99/100 %, in ms", format!("{median} {high} {longest}"))
 }
 
-/// Returns the longest time for which a running node had voted yes and lacked the decision; `None` if the
-/// history has no such votes.
-pub fn longest_time_in_doubt(history: &History) -> Option<Duration> {
+/// Returns the longest time for which a running node that `counts` had voted yes and lacked the decision;
+/// `None` if the history has no such votes.
+pub fn longest_time_in_doubt(
+    history: &History,
+    counts: impl Fn(history::NodeId) -> bool,
+) -> Option<Duration> {
     let logs = Logs::collect(&[], history);
-    let decided = logs.attempts.values().flat_map(Attempt::times_in_doubt).map(Duration::from_millis);
-    let mut longest = decided.max();
+    let decided = logs.attempts.values().flat_map(|attempt| attempt.times_in_doubt(&counts));
+    let mut longest = decided.max().map(Duration::from_millis);
 
     // A vote without a decision was in doubt at least until the last record of its node.
     let mut last_times = BTreeMap::new();
@@ -198,7 +202,8 @@ pub fn longest_time_in_doubt(history: &History) -> Option<Duration> {
     }
     for attempt in logs.attempts.values() {
         for node in attempt.undecided() {
-            if let Some(Some(last)) = last_times.get(&node)
+            if counts(node)
+                && let Some(Some(last)) = last_times.get(&node)
                 && let Some(voted) = attempt.vote_of(node).and_then(|vote| vote.time)
             {
                 longest = longest.max(Some(last.since(voted)));

@@ -64,6 +64,57 @@ fn only_two_phase_commit_blocks_for_as_long_as_its_coordinator_is_down() {
 }
 
 #[test]
+fn only_a_coordinator_blocks_two_phase_commit_and_only_a_minority_of_paxos_commit_waits() {
+    let store = TempDir::new().unwrap();
+    let scenarios = "--scenarios follower-crash,leader-crash,leader-in-minority";
+    let rows = compare(&format!("2pc paxos-commit {scenarios} --runs 1 --rate 40"), store.path());
+    let blocked: Vec<_> = rows.iter().map(|cells| lasts(cells, "blocked_ms")).collect();
+    assert_eq!(blocked, [[false, false], [true, false], [true, false]]);
+    assert!(lasts(&rows[2], "blocked_in_minority_ms")[1]);
+}
+
+#[test]
+fn a_lease_is_safe_within_its_assumed_drift_and_unsafe_at_twice_that() {
+    let store = TempDir::new().unwrap();
+    let line = "compare raft:lease_reads=on --scenarios leader-in-minority --rate 10 --axis drift=10%,20%";
+    let result = run_line(line, store.path());
+    result.assert_out(0, &["* drift 20% is UNSAFE in leader-in-minority.", "* No run of drift 10% had"]);
+    assert!(!result.out.contains("lost"), "a stale read loses nothing: {}", result.out);
+}
+
+#[test]
+fn asynchronous_replication_loses_a_write_when_its_leader_crashes() {
+    let store = TempDir::new().unwrap();
+    let cells =
+        &compare("raft primary-backup-async --scenarios leader-crash --runs 1 --rate 10", store.path())[0];
+    let lost = [0, 1].map(|column| cells[column]["values"]["lost_writes"][0].as_f64());
+    assert_eq!(lost, [None, Some(1.0)]);
+}
+
+#[test]
+fn after_the_loss_of_a_region_a_call_takes_two_round_trips_to_the_new_leader() {
+    let store = TempDir::new().unwrap();
+    let options = "--environment three-regions,clients=virginia --scenarios region-loss --runs 1 --rate 50";
+    let axis = "--axis nodes=virginia+oregon+ireland,virginia+virginia+oregon";
+    let cells = &compare(&format!("raft {options} {axis} -w atomic"), store.path())[0];
+    assert_eq!(lasts(cells, "unavailable_ms"), [false, true]);
+    // 64 + 130 ms if Oregon leads, and 76 + 130 ms if Ireland does.
+    let latency = cells[0]["values"]["write_p50_ms"][0].as_f64().unwrap();
+    assert!((194.0..206.0 * 1.1).contains(&latency), "{latency}");
+}
+
+#[test]
+fn the_zones_of_clients_and_leaders_make_a_table_and_columns_have_labels() {
+    let store = TempDir::new().unwrap();
+    let options = "--environment three-regions --nodes 3 --runs 1 --rate 20 --axis leader=virginia,oregon";
+    let result = run_line(&format!("compare raft:label=ours {options}"), store.path());
+    result.assert_out(0, &["ours:leader=oregon", "clients in ireland"]);
+    let row = &json_file(&store.path().join("compare.json"))["scenarios"][0]["cells"];
+    let far = row[1]["write_ms_by_zone"]["ireland"][0].as_f64().unwrap();
+    assert!((194.0..200.0).contains(&far), "130 ms to the leader and 64 ms to its quorum: {far}");
+}
+
+#[test]
 fn three_phase_commit_can_lose_atomicity_in_a_partition() {
     let store = TempDir::new().unwrap();
     // The partition must begin between the phases of a transaction, which take longer between regions.

@@ -32,7 +32,7 @@ pub use commands::{
 pub use error::HarnessError;
 pub use life_cycle::{AdminRequest, Manner};
 pub use membership::{MembershipController, MembershipInterface, MembershipStep, Roster};
-pub use redirect::{Redirect, Retry};
+pub use redirect::{Memory, Redirect, Retry};
 pub use responses::{CAS_MISMATCH, GRPC_FAILURES, TOO_LARGE, grpc_code, http_headers};
 pub use roles::Roles;
 pub use status::{Numbers, StatusRules};

@@ -1,6 +1,7 @@
 //! Which node a client tries next when a node refuses a call or the connection is lost.
 
 use history::{FailReason, NodeId, Outcome, UnknownReason};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Which calls a client sends again until its timeout.
@@ -101,6 +102,35 @@ impl Redirect {
     }
 }
 
+/// Where clients begin their calls: at the node that has served their last one, as real clients do. Otherwise
+/// each call would pay for the way to a follower, or for the attempt at a node that is down.
+#[derive(Debug, Default)]
+pub struct Memory {
+    /// The node that has last served the clients of each usual node.
+    servers: BTreeMap<NodeId, NodeId>,
+}
+
+impl Memory {
+    /// Returns whether clients that retry in this way may stay with another node than their usual one.
+    pub fn suits(retry: Retry) -> bool {
+        matches!(retry, Retry::Refusals | Retry::All)
+    }
+
+    /// Returns the node to which a client of the node `usual` sends a call first.
+    pub fn first_node(&self, usual: NodeId) -> NodeId {
+        self.servers.get(&usual).copied().unwrap_or(usual)
+    }
+
+    /// Notes how the last attempt of a call has ended, which went to `last`.
+    pub fn learn(&mut self, usual: NodeId, last: NodeId, outcome: &Outcome) {
+        if outcome.is_ok() {
+            self.servers.insert(usual, last);
+        } else if outcome.is_unknown() && self.first_node(usual) == last {
+            self.servers.remove(&usual);
+        }
+    }
+}
+
 /// Returns whether the node refused the call before doing anything.
 fn is_refusal(outcome: &Outcome) -> bool {
     use FailReason::{NotLeader, Stopping, Unreachable};
@@ -120,6 +150,18 @@ mod tests {
 
     fn lost() -> Outcome {
         Outcome::Unknown(UnknownReason::Disconnected)
+    }
+
+    #[test]
+    fn clients_stay_with_their_server_until_it_hangs() {
+        let [usual, leader, former] = NODES;
+        let timeout = Outcome::Unknown(UnknownReason::Timeout);
+        let mut memory = Memory::default();
+        memory.learn(usual, leader, &Outcome::Ok(Reply::Done));
+        memory.learn(usual, former, &timeout);
+        assert_eq!([usual, former].map(|node| memory.first_node(node)), [leader, former]);
+        memory.learn(usual, leader, &timeout);
+        assert_eq!(memory.first_node(usual), usual);
     }
 
     #[test]

@@ -48,6 +48,7 @@ type ProcessAddress = (SocketAddr, Pid);
 struct Connections {
     cluster: Arc<ClusterState>,
     options: ClientOptions,
+    memory: cluster::Memory,
     open: BTreeMap<NodeId, (ProcessAddress, Box<dyn Client>)>,
 }
 
@@ -86,7 +87,8 @@ pub async fn run_client(
     options: ClientOptions,
 ) {
     let events = cluster.events.clone();
-    let mut connections = Connections { cluster, options, open: BTreeMap::new() };
+    let mut connections =
+        Connections { cluster, options, memory: cluster::Memory::default(), open: BTreeMap::new() };
     let mut call_id = CallId { process, number: 0 };
     while let Some(job) = jobs.recv().await {
         let deadline = job.deadline;
@@ -117,9 +119,13 @@ impl Connections {
     async fn make_call(&mut self, call_id: CallId, Job { node, call, deadline }: Job) -> Outcome {
         // A call about one node cannot be answered by another.
         let retry = if call.reads_node_state() { Retry::Never } else { self.options.retry };
-        let mut redirect = retry.begin(node, || self.cluster.members.roster(|roster| roster.members()));
+        // Only between zones does the way to a node matter. Keys may decide who serves a transaction.
+        let remembers = self.options.zones.is_some()
+            && cluster::Memory::suits(retry)
+            && !matches!(call, Call::Txn { .. });
         let first = node;
-        let mut node = node;
+        let mut node = if remembers { self.memory.first_node(first) } else { first };
+        let mut redirect = retry.begin(node, || self.cluster.members.roster(|roster| roster.members()));
         loop {
             let round_trip = match &self.options.zones {
                 Some(zones) => zones.round_trip(zones.of_client(call_id.process, first), node),
@@ -139,7 +145,12 @@ impl Connections {
                         sleep_until(Instant::now() + pause).await;
                     }
                 }
-                _ => return redirect.conclude(outcome),
+                _ => {
+                    if remembers {
+                        self.memory.learn(first, node, &outcome);
+                    }
+                    return redirect.conclude(outcome);
+                }
             }
         }
     }

@@ -58,6 +58,9 @@ pub struct NodeArgs {
     /// Stay leader even if no majority replies
     #[cfg_attr(feature = "clap", arg(long))]
     pub no_check_quorum: bool,
+    /// Let the participant with the lowest number coordinate a transaction
+    #[cfg_attr(feature = "clap", arg(long))]
+    pub lowest_coordinates: bool,
     /// Serve reads under a lease, which holds if the leader's clock is at most this much slower than others
     #[cfg_attr(feature = "clap", arg(long, value_name = "PERMILLE"))]
     pub lease_drift: Option<u16>,
@@ -163,6 +166,7 @@ impl NodeArgs {
         let bug = self.bug.as_deref().map(Bug::from_str).transpose();
         let bug = bug.map_err(|why| NodeError::Usage(why.to_string()))?;
         let variant = Variant {
+            lowest_coordinates: self.lowest_coordinates,
             pre_vote: !self.no_pre_vote,
             check_quorum: !self.no_check_quorum,
             lease_reads: self.lease_drift.is_some(),

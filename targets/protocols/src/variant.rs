@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The optional parts of Raft and Multi-Paxos that are in use.
+/// The optional parts of a protocol that are in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Variant {
     /// Whether a node begins an election only if a majority would vote for it (Ongaro's thesis, 9.6).
@@ -17,6 +17,9 @@ pub struct Variant {
     pub election_quorum: Option<u16>,
     /// The number of nodes that must accept a command of Multi-Paxos, in phase 2.
     pub write_quorum: Option<u16>,
+    /// Whether the participant with the lowest number coordinates a transaction, instead of the node of its
+    /// first key. Then the first node coordinates all of its transactions, and the last one none of others.
+    pub lowest_coordinates: bool,
 }
 
 impl Default for Variant {
@@ -28,6 +31,7 @@ impl Default for Variant {
             lease_drift: 100,
             election_quorum: None,
             write_quorum: None,
+            lowest_coordinates: false,
         }
     }
 }

@@ -63,6 +63,7 @@ pub struct Simulation<P: Protocol> {
     lock_times: LockTimes,
     options: Options,
     pub(crate) retry: Retry,
+    memory: cluster::Memory,
     unconfirmed: UnconfirmedFaults,
     pub(crate) tracer: Option<Tracer>,
     /// The open calls, by their numbers.
@@ -97,6 +98,10 @@ struct OpenCall {
     zone: Zone,
     call: Call,
     redirect: Redirect,
+    /// The usual node of the client, if it remembers its server.
+    usual: Option<NodeId>,
+    /// The node of the latest attempt.
+    called: NodeId,
     attempt: u64,
     /// How the last attempt was refused, while the client waits before the next one.
     refused: Option<Outcome>,
@@ -138,6 +143,7 @@ impl<P: Protocol> Simulation<P> {
             first_leader: None,
             lock_times: LockTimes::default(),
             retry: Retry::Never,
+            memory: cluster::Memory::default(),
             unconfirmed: UnconfirmedFaults::default(),
             tracer: None,
             calls: BTreeMap::new(),
@@ -510,6 +516,7 @@ impl<P: Protocol> Simulation<P> {
             }
         };
         open.attempt += 1;
+        open.called = to;
         open.refused = Some(outcome);
         let id = RequestId(call * MAX_ATTEMPTS + open.attempt);
         let zone = open.zone;
@@ -529,6 +536,9 @@ impl<P: Protocol> Simulation<P> {
 
     fn complete(&mut self, call: u64, outcome: Outcome) {
         if let Some(open) = self.calls.remove(&call) {
+            if let Some(usual) = open.usual {
+                self.memory.learn(usual, open.called, &outcome);
+            }
             self.report(ClusterEvent::Completed { process: open.process, outcome });
         }
     }
@@ -724,10 +734,18 @@ impl<P: Protocol> Cluster for Simulation<P> {
         self.calls_made += 1;
         // A question about one node can be answered only by that node.
         let retry = if call.reads_node_state() { Retry::Never } else { self.retry };
-        let redirect = retry.begin(node, || self.roster.members());
         let zones = self.hardware.as_ref().and_then(|hardware| hardware.zones.as_ref());
         let zone = zones.map_or(0, |zones| zones.of_client(process, node));
-        self.calls.insert(number, OpenCall { process, zone, call, redirect, attempt: 0, refused: None });
+        // Only in a stated environment does the way to a node matter. Keys decide who serves a transaction.
+        let remembers = self.hardware.is_some()
+            && cluster::Memory::suits(retry)
+            && !protocols::commits_across_nodes(P::INFO.name);
+        let usual = remembers.then_some(node);
+        let node = usual.map_or(node, |usual| self.memory.first_node(usual));
+
+        let redirect = retry.begin(node, || self.roster.members());
+        let open = OpenCall { process, zone, call, redirect, usual, called: node, attempt: 0, refused: None };
+        self.calls.insert(number, open);
         let at = self.arrival_of_client_message(zone, node);
         self.events.schedule(at, Event::Request { to: node, id: RequestId(number * MAX_ATTEMPTS) });
         self.events.schedule(self.now + timeout, Event::Timeout { call: number });

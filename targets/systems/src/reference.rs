@@ -68,6 +68,9 @@ fn variant_arguments(variant: Variant) -> Vec<String> {
     if !variant.check_quorum {
         args.push("--no-check-quorum".to_owned());
     }
+    if variant.lowest_coordinates {
+        args.push("--lowest-coordinates".to_owned());
+    }
     if variant.lease_reads {
         args.push(format!("--lease-drift={}", variant.lease_drift));
     }
@@ -237,6 +240,7 @@ mod tests {
         let unusual = Variant {
             pre_vote: false,
             check_quorum: false,
+            lowest_coordinates: true,
             lease_reads: true,
             lease_drift: 0,
             election_quorum: Some(4),

@@ -203,9 +203,10 @@ impl<'h> Attempt<'h> {
         anomalies
     }
 
-    /// Returns how long each node that decided was in doubt, in milliseconds.
-    pub fn times_in_doubt(&self) -> Vec<u64> {
-        self.nodes(&Step::VotedYes).into_iter().filter_map(|node| self.time_in_doubt(node)).collect()
+    /// Returns how long each node that `counts` and has decided was in doubt, in milliseconds.
+    pub fn times_in_doubt(&self, counts: impl Fn(NodeId) -> bool) -> Vec<u64> {
+        let voters = self.nodes(&Step::VotedYes).into_iter().filter(|node| counts(*node));
+        voters.filter_map(|node| self.time_in_doubt(node)).collect()
     }
 
     /// Returns the milliseconds from the yes vote of a node to its decision.

@@ -298,6 +298,7 @@ fn noise(metric: Metric, scenario: &str) -> Option<f64> {
         Metric::ServedPercent if is_named => Some(10.0),
         Metric::UnavailableMs | Metric::BlockedMs | Metric::ServedPercent => None,
         Metric::AbortedPercent | Metric::TimeoutPercent | Metric::RefusedPercent => None,
+        Metric::BlockedInMinorityMs | Metric::LostWrites => None,
         Metric::ReadP50Ms | Metric::ReadP99Ms | Metric::WriteP50Ms | Metric::WriteP99Ms => None,
         Metric::CalmP50Ms | Metric::MessagesPerOk | Metric::BytesPerOk | Metric::SyncsPerOk
             if scenario == NO_FAULT =>

@@ -63,8 +63,14 @@ impl Column {
             let key = typed::name(key);
             let is_option = OPTIONS.contains(&&*key) || (OPTIONS_OF_LOAD.contains(&&*key) && !is_setting);
             let setting = ["--set".to_owned(), part.to_owned()];
+            if key == "label" && !is_setting {
+                value.trim().clone_into(&mut name);
+                continue;
+            }
+            // `nodes` is a number, or else the zones of the nodes.
+            let is_option = is_option && !(key == "nodes" && value.contains(char::is_alphabetic));
 
-            name.push(if options.is_empty() { ':' } else { ',' });
+            name.push(if name.contains(':') { ',' } else { ':' });
             name.push_str(&passwords::hide(&setting)[1]);
             let is_of_environment =
                 environment::SETTINGS.contains(&&*key.replace('_', "-")) || key.contains('/');

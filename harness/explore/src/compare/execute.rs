@@ -4,11 +4,11 @@
 //! worst run is kept as the example to which the page links. Runs with an anomaly or an
 //! error are kept too, and the others are deleted.
 
-use super::measure::{Metric, answers_in, count_failures, failover, measure};
+use super::measure::{answers_in, count_failures, failover, measure, write_ms_by_zone};
 use super::plan::ComparePlan;
 use super::scenario::{self, RANDOM};
 use super::timeline::Timeline;
-use super::{Cell, Comparison, Row};
+use super::{Cell, Comparison, Row, aimed, damage};
 use crate::parallel::{self, Workers};
 use crate::{Conclusion, Listener};
 use checkers::Verdict;
@@ -125,6 +125,7 @@ impl Cell {
             if stop.load(Ordering::Relaxed) {
                 break;
             }
+            let is_aimed = aimed::is_aimed(&spec);
             let mut result = match run(spec) {
                 Ok(result) => result,
                 // The signal may have caused the error.
@@ -151,7 +152,10 @@ impl Cell {
                 None => {}
             }
 
-            let missed = scenario::missed(row, &result);
+            if is_aimed {
+                self.add_aimed(&result);
+            }
+            let missed = if is_aimed { None } else { scenario::missed(row, &result) };
             if let Some(why) = &missed
                 && is_complete
                 && !is_invalid
@@ -162,7 +166,7 @@ impl Cell {
                 ));
                 self.untested = Some(why.clone());
             }
-            let is_measured = is_complete && missed.is_none();
+            let is_measured = is_complete && missed.is_none() && !is_aimed;
             let mut served = 0.0;
             if is_measured {
                 served = self.add_measurements(&result, row);
@@ -201,6 +205,17 @@ impl Cell {
         self.untested = Some(error.why.clone());
     }
 
+    /// Notes the verdict of an aimed scenario, and the writes that it has lost.
+    fn add_aimed(&mut self, result: &RunResult) {
+        let source = result.test.spec.scenario.as_ref();
+        let name = source.and_then(|source| source.file.file_stem()).unwrap_or_default();
+        let worst = self.aimed.entry(name.to_string_lossy().into_owned()).or_insert(Verdict::Valid);
+        *worst = result.verdict().max(*worst);
+        if let Some((metric, count)) = damage::lost(result) {
+            self.measured.values.entry(metric).or_default().push(count);
+        }
+    }
+
     /// Makes a run the example of the cell.
     fn link_to(&mut self, result: &RunResult) {
         let verdict = result.verdict();
@@ -218,11 +233,9 @@ impl Cell {
         // With --swarm, runs can have different workloads, and the last one is recorded.
         measured.level = result.file.level();
 
-        let in_doubt = checkers::transactions::atomicity::longest_time_in_doubt(&result.history)
-            .or(result.longest_time_in_doubt)
-            .map(|time| (Metric::BlockedMs, time.as_secs_f64() * 1e3));
+        let damage = damage::metrics(result, row == scenario::LEADER_IN_MINORITY);
         for (metric, value) in
-            measure(result, answers_in(&result.history)).into_iter().chain(timeline.metrics()).chain(in_doubt)
+            measure(result, answers_in(&result.history)).into_iter().chain(timeline.metrics()).chain(damage)
         {
             measured.values.entry(metric).or_default().push(value);
         }
@@ -235,6 +248,9 @@ impl Cell {
         }
         for (reason, count) in count_failures(&result.history) {
             *measured.reasons.entry(reason).or_default() += count;
+        }
+        for (zone, latency) in write_ms_by_zone(result) {
+            self.write_ms_by_zone.entry(zone).or_default().push(latency);
         }
         self.recoveries_ms.extend(&timeline.recoveries_ms);
         if row != RANDOM {
@@ -270,6 +286,7 @@ fn keep_or_delete(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::compare::measure::Metric;
     use history::History;
     use runner::run::Silent;
     use runner::spec::Target;

@@ -3,8 +3,9 @@
 
 use super::column::Column;
 use runner::spec::environment::{self, DRAWN, Environment, ONE_ZONE};
-use runner::spec::{TestSpec, programs};
+use runner::spec::{Setting, TestSpec, programs};
 use std::time::Duration;
+use systems::SystemSpec;
 
 /// The most clients that a scenario gets by default, unless the distance between zones needs more.
 const USUAL_MAX_CLIENTS: f64 = 500.0;
@@ -27,7 +28,26 @@ pub fn fix_conditions(spec: &mut TestSpec, column: &Column) {
     if spec.environment.is_none() && environment::has_simulated_hardware(spec, &column.system) {
         spec.environment = Some(ONE_ZONE.to_owned());
     }
+    // If each node coordinated, the crash of a participant would be that of a coordinator too.
+    if is_coordinated_by_key(&column.system) && !spec.set.iter().any(|it| it.0.starts_with("coordinator=")) {
+        spec.set.push(Setting("coordinator=lowest".to_owned()));
+    }
+    // The best place of the leader depends on that of the clients, so their zones must be known.
+    if column.options.iter().any(|[_, value]| value.starts_with("leader="))
+        && let Some(layout) = Environment::of(spec).ok().flatten().and_then(|stated| stated.layout)
+        && layout.clients.is_empty()
+        && let Some(items) = &mut spec.environment
+    {
+        *items += &format!(",clients={}", layout.names.join("+"));
+    }
     choose_clients(spec, column);
+}
+
+/// Returns whether a system is a built-in commit protocol whose nodes coordinate the transactions on their
+/// keys.
+pub fn is_coordinated_by_key(system: &SystemSpec) -> bool {
+    matches!(system, SystemSpec::Protocol(info)
+        if protocols::commits_across_nodes(info.name) && protocols::is_leaderless(info.name))
 }
 
 /// Makes the clients of a run behave as those of a service do. They retry, and a built-in protocol gets

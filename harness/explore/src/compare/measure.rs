@@ -41,6 +41,10 @@ pub enum Metric {
     UnavailableMs,
     /// The longest time for which a participant held its locks without knowing the decision, in milliseconds.
     BlockedMs,
+    /// The same on the smaller side of the partition of `leader-in-minority`, which `BlockedMs` leaves out.
+    BlockedInMinorityMs,
+    /// The number of acknowledged writes that an invalid run has provably lost.
+    LostWrites,
     /// The median latency of successful operations that began without an active fault, in milliseconds.
     CalmP50Ms,
     /// The 99th percentile of the latency of successful operations that began without an active fault, in
@@ -75,7 +79,7 @@ pub enum Metric {
 
 impl Metric {
     /// The metrics in the table of a scenario, in display order.
-    pub const IN_TABLE: [Metric; 21] = [
+    pub const IN_TABLE: [Metric; 23] = [
         Metric::OkPercent,
         Metric::AbortedPercent,
         Metric::TimeoutPercent,
@@ -93,6 +97,8 @@ impl Metric {
         Metric::OutageMs,
         Metric::UnavailableMs,
         Metric::BlockedMs,
+        Metric::BlockedInMinorityMs,
+        Metric::LostWrites,
         Metric::RecoveryMs,
         Metric::MessagesPerOk,
         Metric::BytesPerOk,
@@ -109,6 +115,8 @@ impl Metric {
             Metric::ServedPercent => "successful operations under faults, %",
             Metric::UnavailableMs => "unavailable for writes, total, ms",
             Metric::BlockedMs => "longest time in doubt (blocked), ms",
+            Metric::BlockedInMinorityMs => "longest time in doubt in the minority, ms",
+            Metric::LostWrites => "lost writes, at least",
             Metric::OkPerSecond => "successful operations per second",
             Metric::CalmP50Ms => "latency without faults, median, ms",
             Metric::CalmP99Ms => "latency without faults, 99 %, ms",
@@ -279,6 +287,23 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
         }
     }
     measures
+}
+
+/// Returns the median latency of the writes in each zone that the environment gives clients.
+pub fn write_ms_by_zone(result: &RunResult) -> BTreeMap<String, f64> {
+    let layout = Environment::of(&result.test.spec).ok().flatten().and_then(|stated| stated.layout);
+    let Some(layout) = layout.filter(|layout| !layout.clients.is_empty()) else { return BTreeMap::new() };
+    let history = &result.history;
+    let mut latencies: BTreeMap<usize, Vec<f64>> = BTreeMap::new();
+    for op in history.ops().filter(|op| op.outcome.is_ok() && !op.call.is_read()) {
+        let Some(completed) = op.completed else { continue };
+        let entry = (op.process.0 % result.file.concurrency.max(1)) as usize % layout.clients.len();
+        let latency = time_of(history, completed).since(time_of(history, op.invoked));
+        latencies.entry(layout.clients[entry]).or_default().push(latency.as_secs_f64() * 1e3);
+    }
+    let median =
+        |(zone, latencies): (usize, _)| Some((layout.names[zone].clone(), quantile(latencies, 0.5)?));
+    latencies.into_iter().filter_map(median).collect()
 }
 
 /// Returns when a fault of this run came into force.

@@ -3,10 +3,12 @@
 //! A comparison is a matrix. Each column is a system or a variant of one, each row a failure scenario, and
 //! each cell has several runs.
 
+mod aimed;
 mod axis;
 pub mod baseline;
 mod column;
 mod common_faults;
+mod damage;
 mod execute;
 mod latencies;
 mod load;
@@ -97,6 +99,12 @@ pub struct Cell {
     /// milliseconds.
     #[serde(default)]
     pub failovers_ms: Vec<f64>,
+    /// The median latency of writes in each run, in milliseconds, by the zone of the clients.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub write_ms_by_zone: BTreeMap<String, Vec<f64>>,
+    /// The aimed scenarios that have run, with their worst verdicts.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub aimed: BTreeMap<String, Verdict>,
     #[serde(skip)]
     pub timelines: Vec<Timeline>,
     /// The values for a baseline that [`Comparison::counts_only_ok`].
@@ -174,6 +182,15 @@ impl Cell {
     fn place(&self, row: &Row) -> String {
         let system = &self.measured.system;
         if row.name == scenario::RANDOM { system.clone() } else { format!("{system} in {}", row.name) }
+    }
+
+    /// Returns whether a transaction was in doubt for about as long as the only fault of its run lasted.
+    fn is_blocked_until_repair(&self) -> bool {
+        const MOST_OF_FAULT: f64 = 0.95;
+        let blocked = self.measured.spread(Metric::BlockedMs).unwrap_or_default().most / 1e3;
+        // A short fault is over before any timeout.
+        let is_covered = |seconds: f64| seconds > 2.0 && blocked >= MOST_OF_FAULT * seconds;
+        self.timelines.iter().any(|run| matches!(run.faults[..], [fault] if is_covered(fault.seconds())))
     }
 
     fn why_untested(&self) -> String {

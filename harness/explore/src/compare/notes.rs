@@ -46,6 +46,16 @@ pub fn conditions(
             None => words += " Each seed draws the speed of the network and the disks.",
         }
     }
+    for prepared in columns.iter().filter(|prepared| !prepared.has_simulated_hardware()) {
+        let of_servers = if prepared.spec.on.properties().is_simulated {
+            " For servers, computing takes no time, and each seed draws the delays of messages and syncs."
+        } else {
+            " Servers have the processors, disks and network of their hosts."
+        };
+        if !words.contains(of_servers) {
+            words += of_servers;
+        }
+    }
     words
 }
 
@@ -175,7 +185,8 @@ fn notes_on_models(columns: &[PreparedColumn], scenarios: &[Scenario]) -> Vec<St
         ),
         (
             has_row("follower-crash") && has_system(&["two-phase", "three-phase", "paxos-commit"]),
-            "Without a leader, follower-crash and leader-crash are the same experiment: each kills a coordinator.",
+            "In a commit protocol, follower-crash kills a mere participant, and leader-crash a coordinator that waits \
+             for votes.",
         ),
         (
             has_row("chained") && has_system(&["zab", "zab-sync", "viewstamped"]),
@@ -226,7 +237,7 @@ pub fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[
     if columns.iter().any(|PreparedColumn { column, file, .. }| {
         workload::needs_transactions(column) && protocols::is_leaderless(&file.system)
     }) {
-        notes.push("2PC, 3PC and Paxos Commit keep each key on one node, without a replica, so its operations fail with that node. Every node coordinates some transactions.".to_owned());
+        notes.push("2PC, 3PC and Paxos Commit keep each key on one node, without a replica, so its operations fail with that node. The participant with the lowest number coordinates a transaction.".to_owned());
     }
     if columns.iter().any(|prepared| prepared.file.system == "paxos-commit") {
         notes.push("This Paxos Commit sends each vote to all acceptors and bundles none, so it costs more than the published minimum.".to_owned());

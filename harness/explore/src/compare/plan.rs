@@ -9,8 +9,8 @@ use super::axis::Axis;
 use super::column::Column;
 use super::common_faults::CommonFaults;
 use super::recorded_options::{choose_faults, default_target};
-use super::scenario::{self, NO_FAULT, RANDOM, Scenario, Steps};
-use super::{Cell, Comparison, Row, SystemMeasurement, load, notes, workload};
+use super::scenario::{self, NO_FAULT, RANDOM, REGION_LOSS, Scenario, Steps};
+use super::{Cell, Comparison, Row, SystemMeasurement, aimed, load, notes, workload};
 use cluster::HarnessError;
 use runner::run::Test;
 use runner::spec::command::{has_option, values_of};
@@ -92,8 +92,16 @@ impl ComparePlan {
         matrix: Matrix,
         specs: Vec<TestSpec>,
     ) -> Result<ComparePlan, HarnessError> {
-        let Matrix { axis, columns, mut options, scenarios } = matrix;
+        let Matrix { axis, columns, mut options, mut scenarios } = matrix;
         let mut columns = prepare(columns, specs, request)?;
+        if let Some(axis) = &axis {
+            check_effect(axis, &columns)?;
+        }
+        let has_zones = |it: &PreparedColumn| environment::zone_names(&it.spec, it.file.nodes).len() > 1;
+        let is_named = request.scenarios.iter().any(|name| history::typed::name(name) == REGION_LOSS);
+        if !is_named && !columns.iter().any(has_zones) {
+            scenarios.retain(|scenario| scenario.name != REGION_LOSS);
+        }
 
         let mut notes = notes::notes(request, &columns, &scenarios);
         if !choose_faults(&request.test_options) {
@@ -138,7 +146,7 @@ impl ComparePlan {
         runs: u32,
     ) -> Result<(), HarnessError> {
         let mut cells = Vec::new();
-        for PreparedColumn { column, spec, file } in columns {
+        for prepared @ PreparedColumn { column, spec, file } in columns {
             let measured = SystemMeasurement {
                 system: column.name.clone(),
                 level: file.level(),
@@ -155,9 +163,12 @@ impl ComparePlan {
 
             match applied {
                 Ok((spec, outside_guarantees)) => {
-                    let seeds = (0..runs).map(|run| file.seed.wrapping_add(run.into()));
-                    self.tests
-                        .push(seeds.map(|seed| TestSpec { seed: Some(seed), ..spec.clone() }).collect());
+                    let mut tests = Vec::new();
+                    for spec in [spec].into_iter().chain(aimed::tests(&scenario.name, prepared)) {
+                        let seeds = (0..runs).map(|run| file.seed.wrapping_add(run.into()));
+                        tests.extend(seeds.map(|seed| TestSpec { seed: Some(seed), ..spec.clone() }));
+                    }
+                    self.tests.push(tests);
                     cells.push(Cell { measured, outside_guarantees, ..Cell::default() });
                 }
                 Err(error) if scenario::is_built_in(&scenario.name) => {
@@ -192,6 +203,23 @@ impl ComparePlan {
         self.outline.scenarios.push(Row { name, title, about, steps, cells });
         Ok(())
     }
+}
+
+/// Refuses an axis that cannot act on a system, whose columns would be equal.
+fn check_effect(axis: &Axis, columns: &[PreparedColumn]) -> Result<(), HarnessError> {
+    let item = format!("{}={}", axis.name, axis.values[0]);
+    let Ok(Some(stated)) = Environment::parse(&item) else { return Ok(()) };
+    let is_of_environment = |prepared: &&PreparedColumn| {
+        prepared.column.options.iter().any(|[flag, value]| flag == "--environment" && *value == item)
+    };
+    for PreparedColumn { column, spec, .. } in columns.iter().filter(is_of_environment) {
+        if let Some(why) = stated.without_effect(spec, &column.system) {
+            let advice = "For a server, write the condition as a fault of a scenario, such as \
+                          clock:drift=0.8:leader or disk:slow=5ms:all, and name it in --scenarios.";
+            return Err(HarnessError::new(format!("use the axis {}", axis.name), why).advise(advice));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the user's options for the runs, after a target and a workload if they name none.

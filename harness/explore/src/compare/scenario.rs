@@ -22,6 +22,9 @@ use systems::SystemSpec;
 pub const RANDOM: &str = "random";
 pub const NO_FAULT: &str = "no-fault";
 pub const ALL: &str = "all";
+pub const LEADER_IN_MINORITY: &str = "leader-in-minority";
+/// `all` has this scenario only if there are zones.
+pub const REGION_LOSS: &str = "region-loss";
 
 /// The short partition in this scenario does not count against the guarantees of a system. It only makes
 /// sure, on any target, that the leader crashes before it receives the votes.
@@ -49,6 +52,7 @@ const BUILT_IN: &[(&str, &str)] = files![
     "lossy-link",
     "clock-skew",
     "power-loss",
+    "region-loss",
     "two-crashes",
 ];
 
@@ -188,7 +192,7 @@ impl Scenario {
 
         let faults = plan.0.iter().map(|step| &step.action).filter(|action| !action.is_repair());
         let mut faults =
-            faults.filter(|action| self.name != CRASH_AFTER_VOTES || action.kind() != FaultKind::Partition);
+            faults.filter(|action| !self.awaits_votes(system) || action.kind() != FaultKind::Partition);
         let variant = ProtocolSettings::of(spec, system)?.variant;
         let trusts_clocks = variant.lease_reads;
         let drift = environment::Environment::of(spec)?.unwrap_or_default().drift();
@@ -201,6 +205,44 @@ impl Scenario {
         Ok((applied, is_outside))
     }
 
+    /// Returns whether it crashes a leader that waits for votes. An idle coordinator would block nothing.
+    fn awaits_votes(&self, system: &SystemSpec) -> bool {
+        self.name == CRASH_AFTER_VOTES || self.name == "leader-crash" && load::is_coordinated_by_key(system)
+    }
+
+    /// Returns the text with which a built-in scenario is the failure that its name says in this test.
+    fn fitted_text(
+        &self,
+        text: &str,
+        spec: &mut TestSpec,
+        system: &SystemSpec,
+        nodes: u16,
+    ) -> Result<String, HarnessError> {
+        if self.awaits_votes(system) {
+            return Ok(include_str!("scenarios/crash-after-votes.scenario").to_owned());
+        }
+        let is_commit = load::is_coordinated_by_key(system);
+        match self.name.as_str() {
+            // The last node coordinates no transaction of another one.
+            "follower-crash" if is_commit => Ok(text.replace("kill:follower", &format!("kill:n{nodes}"))),
+            LEADER_IN_MINORITY if is_commit => {
+                Ok(include_str!("scenarios/coordinator-in-minority.scenario").to_owned())
+            }
+            REGION_LOSS => {
+                let layout = environment::Environment::of(spec)?.and_then(|stated| stated.layout);
+                let layout = layout.ok_or_else(|| self.refuse("the environment has no zones"))?;
+                let zone = &layout.names[layout.leader.unwrap_or(layout.nodes[0])];
+                if layout.leader.is_none()
+                    && let Some(items) = &mut spec.environment
+                {
+                    *items += &format!(",leader={zone}");
+                }
+                Ok(text.replace("kill:leader", &format!("kill:{zone}")))
+            }
+            _ => Ok(text.to_owned()),
+        }
+    }
+
     /// Lets a test follow a scenario file. Returns an example of each of its faults.
     fn apply_scenario(
         &self,
@@ -209,7 +251,8 @@ impl Scenario {
         system: &SystemSpec,
         nodes: u16,
     ) -> Result<Plan, HarnessError> {
-        let mut source = Source { file: self.name.clone().into(), text: text.to_owned() };
+        let text = self.fitted_text(text, spec, system, nodes)?;
+        let mut source = Source { file: self.name.clone().into(), text };
         // At a high rate, the usual time would take millions of operations.
         if self.name == NO_FAULT
             && let Some(time) = load::time_without_faults(spec).filter(|time| *time < SHORTEST)
@@ -332,6 +375,7 @@ mod tests {
         let outside = |name: &str| {
             let system = systems::find(name).unwrap();
             let mut all = select(&[ALL.to_owned()], &BTreeMap::new()).unwrap();
+            all.retain(|scenario| scenario.name != REGION_LOSS);
             all.retain(|scenario| scenario.apply(&TestSpec::new(name), &system, 5).unwrap().1);
             all.into_iter().map(|scenario| scenario.name).collect::<Vec<_>>().join(" ")
         };

@@ -13,7 +13,7 @@ const SHORTEST_OUTAGE: f64 = 0.25;
 /// by chance.
 const WRITES_IN_OUTAGE: f64 = 12.0;
 
-/// Between distant zones, an outage must last as long as this many quick writes take. All clients may wait
+/// Between distant zones, an outage must last as long as this many usual writes take. All clients may wait
 /// for one write at the same time.
 const LATENCIES_IN_OUTAGE: f64 = 2.0;
 
@@ -240,7 +240,7 @@ fn outages(writes: &[&Operation], first_fault: f64, end: f64) -> Vec<Period> {
             latencies.push(success - write.begin);
         }
     }
-    let quick = quantile(latencies, 0.1).unwrap_or_default();
+    let quick = quantile(latencies, 0.5).unwrap_or_default();
     let shortest = SHORTEST_OUTAGE.max(WRITES_IN_OUTAGE * usual).max(LATENCIES_IN_OUTAGE * quick).min(end);
 
     let mut times: Vec<_> =

@@ -11,7 +11,7 @@ use systems::SystemSpec;
 const WITH_PRE_VOTE: &[&str] = &["raft", "multipaxos", "sharded"];
 
 /// The names of all settings, each with the protocols that have it unless all do.
-const SETTINGS: [(&str, &[&str]); 9] = [
+const SETTINGS: [(&str, &[&str]); 10] = [
     ("election_timeout", &[]),
     ("pre_vote", WITH_PRE_VOTE),
     ("check_quorum", WITH_PRE_VOTE),
@@ -19,6 +19,7 @@ const SETTINGS: [(&str, &[&str]); 9] = [
     ("lease_drift", &["raft", "multipaxos"]),
     ("election_quorum", &["multipaxos"]),
     ("write_quorum", &["multipaxos"]),
+    ("coordinator", &["two-phase", "three-phase", "paxos-commit"]),
     ("stragglers", &[]),
     ("late_duplicates", &[]),
 ];
@@ -101,6 +102,13 @@ impl ProtocolSettings {
             "lease_drift" => self.variant.lease_drift = values::share(value, MAX_LEASE_DRIFT)?,
             "election_quorum" => self.variant.election_quorum = Some(parse_quorum(value)?),
             "write_quorum" => self.variant.write_quorum = Some(parse_quorum(value)?),
+            "coordinator" => {
+                self.variant.lowest_coordinates = match history::typed::name(value).as_str() {
+                    "lowest" => true,
+                    "first-key" => false,
+                    _ => return Err(format!("use first-key or lowest, not {value:?}")),
+                };
+            }
             "election_timeout" => {
                 let ms = nemesis::duration(value)?.as_millis() as u64;
                 // Below 6 ms, the heartbeat interval would be rounded down to zero.

@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 /// The revision of worlds, which runs record. It must grow when a seed gives another history than before.
-pub const REVISION: u32 = 4;
+pub const REVISION: u32 = 5;
 
 /// The path of the run directory, which all machines share.
 pub const RUN: &str = "/tmp/tribunal/run";

@@ -73,6 +73,8 @@ pub struct Participant {
     /// The age up to which a lock makes other calls on its key fail as *aborted*. If the lock is older, the
     /// error says instead that the transaction holding it has no decision yet.
     pub lock_age_limit: Duration,
+    /// Whether the participant with the lowest number coordinates a transaction.
+    lowest_coordinates: bool,
     /// The node's keys, with their values and locks.
     pub shard: Shard,
     /// Whether a shutdown was requested: then clients' calls are rejected.
@@ -110,6 +112,7 @@ impl Participant {
             me,
             nodes: nodes.to_vec(),
             lock_age_limit: 4 * options.timing.election,
+            lowest_coordinates: options.variant.lowest_coordinates,
             shard: Shard::with_bug(options.bug),
             stopping: false,
             reads_ignore_locks: options.bug == Some(Bug::ReadsIgnoreLocks),
@@ -270,7 +273,10 @@ impl Participant {
             out.push(Effect::Reply { id, outcome: Outcome::Fail(FailReason::Unserved) });
             return None;
         };
-        let nodes = participants(&mops, &self.nodes);
+        let mut nodes = participants(&mops, &self.nodes);
+        if self.lowest_coordinates {
+            nodes.sort_unstable();
+        }
         let Some(coordinator) = nodes.first().copied() else {
             out.push(Effect::Reply { id, outcome: Outcome::Ok(Reply::Txn(Vec::new())) });
             return None;

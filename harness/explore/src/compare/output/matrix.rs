@@ -14,10 +14,8 @@ use serde::Serialize;
 
 /// A time in doubt below this many milliseconds is ended by an ordinary timeout or a repeated message.
 const BLOCKED_MS: f64 = 1000.0;
-/// A time in doubt that covers this share of a fault has ended only with its repair.
-const MOST_OF_FAULT: f64 = 0.95;
 /// A system that serves a smaller share of its operations is degraded.
-const HEALTHY_PERCENT: f64 = 90.0;
+pub const HEALTHY_PERCENT: f64 = 90.0;
 /// From this factor on, a higher latency under the fault is shown.
 const SLOWER: f64 = 4.0;
 /// Fewer runs do not show the noise, so no column counts as the best.
@@ -52,11 +50,15 @@ impl Summary {
         };
         if worst == Verdict::Invalid {
             let invalid = cell.verdicts.iter().filter(|verdict| **verdict == worst).count();
-            return Summary::of_safety(
-                "unsafe",
-                format!("UNSAFE{mark}"),
-                vec![format!("in {invalid} of {} runs", cell.verdicts.len())],
-            );
+            let aimed = cell.aimed.iter().find(|(_, verdict)| **verdict == worst);
+            let mut details = vec![match aimed {
+                Some((name, _)) => format!("in the aimed scenario {name}"),
+                None => format!("in {invalid} of {} runs", cell.verdicts.len()),
+            }];
+            if let Some(lost) = cell.measured.spread(Metric::LostWrites) {
+                details.push(format!("lost writes: at least {}", lost.most));
+            }
+            return Summary::of_safety("unsafe", format!("UNSAFE{mark}"), details);
         }
 
         let [down, blocked, served, faulty, calm] = [
@@ -67,8 +69,14 @@ impl Summary {
             Metric::CalmP50Ms,
         ]
         .map(|metric| cell.measured.spread(metric).unwrap_or_default());
-        let served = served.least;
-        let availability = if down.most > 0.0 {
+        // Without a fault, a transaction aborts because of another one, and the system has answered it.
+        let has_faults = cell.timelines.iter().any(|run| !run.faults.is_empty());
+        let aborted =
+            cell.measured.spread(Metric::AbortedPercent).filter(|_| !has_faults).unwrap_or_default();
+        let succeeded = served.least;
+        let served = succeeded + aborted.most;
+        let is_contended = aborted.most > 0.0 && served >= HEALTHY_PERCENT;
+        let availability = if down.most > 0.0 && !is_contended {
             format!("down {}", seconds(down))
         } else if served < HEALTHY_PERCENT {
             "partly up".to_owned()
@@ -83,7 +91,13 @@ impl Summary {
         } else {
             "until the repair"
         };
-        let mut details = vec![if is_stuck { until.to_owned() } else { format!("{served:.0} % ok") }];
+        let mut details = vec![if is_stuck {
+            until.to_owned()
+        } else if aborted.most >= 1.0 {
+            format!("{succeeded:.0} % ok and {:.0} % aborted", aborted.most)
+        } else {
+            format!("{succeeded:.0} % ok")
+        }];
         if stuck_runs > 0 && !is_stuck {
             details.push(format!("until the repair in {stuck_runs} of {} runs", cell.timelines.len()));
         }
@@ -93,11 +107,7 @@ impl Summary {
         }
         let slowdown = faulty.median / calm.median;
         if blocked.most >= BLOCKED_MS {
-            let is_until_repair = cell.timelines.iter().any(|run| match run.faults[..] {
-                [fault] => blocked.most / 1e3 >= MOST_OF_FAULT * fault.seconds(),
-                _ => false,
-            });
-            let until = if is_until_repair { " (until the repair)" } else { "" };
+            let until = if cell.is_blocked_until_repair() { " (until the repair)" } else { "" };
             details.push(format!("blocked {:.1} s{until}", blocked.most / 1e3));
         } else if slowdown >= SLOWER && slowdown.is_finite() && !is_stuck {
             details.push(format!("{slowdown:.0}× slower"));
@@ -110,8 +120,10 @@ impl Summary {
             _ if served < HEALTHY_PERCENT || details.len() > 1 => "degraded",
             _ => "good",
         };
-        let has_faults = cell.timelines.iter().any(|run| !run.faults.is_empty());
-        if has_faults && blocked.most > 0.0 && blocked.most < BLOCKED_MS {
+        let in_minority = cell.measured.spread(Metric::BlockedInMinorityMs).unwrap_or_default().most;
+        if in_minority >= BLOCKED_MS {
+            details.push(format!("the minority waits {:.1} s", in_minority / 1e3));
+        } else if has_faults && blocked.most > 0.0 && blocked.most < BLOCKED_MS {
             details.push("no run blocked".to_owned());
         }
         // A longer failover shows as the time in which the system was down.
@@ -148,7 +160,7 @@ fn seconds(Spread { least, median, most }: Spread) -> String {
 
 /// Explains the words in the cells.
 pub fn legend(comparison: &Comparison) -> String {
-    let mut text = "Safe: these runs had no anomaly. Down: the total time without a successful write. Ok: the operations of the fault's period that succeeded, in the worst run.".to_owned();
+    let mut text = "Safe: these runs had no anomaly, nor had the scenarios that aim at their fault. Down: the total time without a successful write. Ok: the operations of the fault's period that succeeded, in the worst run.".to_owned();
     if comparison.cells().any(|cell| cell.measured.spread(Metric::BlockedMs).is_some()) {
         text += " Blocked: the longest time that a transaction held locks without a decision, if over 1 s.";
     }
@@ -245,7 +257,7 @@ fn clear_minimum(columns: &[&[f64]]) -> Option<usize> {
 }
 
 /// Returns whether the gap between two columns is larger than the variation of either.
-fn is_clearly_below(lower: &Spread, higher: &Spread) -> bool {
+pub fn is_clearly_below(lower: &Spread, higher: &Spread) -> bool {
     let noise = (lower.most - lower.least).max(higher.most - higher.least);
     higher.least - lower.most > noise.max(MIN_LEAD * higher.least)
 }

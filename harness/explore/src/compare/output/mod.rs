@@ -1,5 +1,6 @@
 //! Shows a comparison: as text, as a page, as CSV, and for JUnit.
 
+mod answer;
 mod axis;
 mod chart;
 mod matrix;
@@ -18,6 +19,7 @@ use runner::check::promises::Promises;
 use runner::report::junit::{self, Suite};
 use runner::report::promises;
 use runner::store::result_folder::ResultFolder;
+use std::collections::BTreeSet;
 
 /// The width at which notes are wrapped.
 const NOTE_WIDTH: usize = 130;
@@ -27,23 +29,47 @@ fn heads(comparison: &Comparison, corner: &str) -> (String, Vec<String>) {
     (corner.to_owned(), comparison.columns().iter().map(|column| column.system.clone()).collect())
 }
 
-/// Returns a comparison for a terminal. The matrix comes last, so that it stays on the screen.
+/// Returns the median latency of writes without faults, with a row for each zone of clients, if there are
+/// several.
+fn zone_table(comparison: &Comparison) -> Vec<(String, Vec<String>)> {
+    let cells = comparison.row(NO_FAULT).map_or(&[][..], |row| &row.cells);
+    let zones: BTreeSet<&String> = cells.iter().flat_map(|cell| cell.write_ms_by_zone.keys()).collect();
+    if zones.len() < 2 {
+        return Vec::new();
+    }
+    let mut rows = vec![heads(comparison, "Median write, ms")];
+    for zone in zones {
+        let spreads = cells.iter().map(|cell| Spread::of(cell.write_ms_by_zone.get(zone)?));
+        let medians = spreads.map(|spread| spread.map_or("–".to_owned(), |spread| number(spread.median)));
+        rows.push((format!("clients in {zone}"), medians.collect()));
+    }
+    rows
+}
+
+/// Returns a comparison for a terminal: its answer, its tables and its notes.
 pub fn text(comparison: &Comparison) -> String {
-    let mut parts = Vec::new();
+    let wrapping = textwrap::Options::new(NOTE_WIDTH).word_splitter(textwrap::WordSplitter::NoHyphenation);
+    let item = wrapping.clone().initial_indent("* ").subsequent_indent("  ");
+    let answer = answer::sentences(comparison);
+    let mut parts = vec![answer.iter().map(|sentence| textwrap::fill(sentence, &item) + "\n").collect()];
+    parts.push(table::text(zone_table(comparison)));
+
+    let named: Vec<_> = comparison.scenarios.iter().filter(|row| row.name != RANDOM).collect();
     if comparison.axis.is_none()
+        && named.is_empty()
         && !comparison.systems.is_empty()
         && let Some(row) = comparison.row(RANDOM)
     {
         parts.push(table::text([vec![heads(comparison, &row.title)], table::rows(row)].concat()));
     }
 
-    let named: Vec<_> = comparison.scenarios.iter().filter(|row| row.name != RANDOM).collect();
     let mut notes = vec![comparison.conditions.clone()];
     if comparison.axis.is_some() {
         parts.extend(comparison.scenarios.iter().map(|row| axis::text(row, &comparison.differences)));
         notes.push(matrix::legend(comparison));
     } else if !named.is_empty() {
-        let cells = named
+        let cells = comparison
+            .scenarios
             .iter()
             .map(|row| (row.name.clone(), row.cells.iter().map(|cell| Summary::of(cell).line()).collect()));
         parts.push(table::text([heads(comparison, "Failure scenario")].into_iter().chain(cells).collect()));
@@ -66,9 +92,12 @@ pub fn text(comparison: &Comparison) -> String {
         let columns: Vec<_> = columns.map(|(column, words)| format!("{} ({words})", column.system)).collect();
         notes.push(format!("The columns differ: {}.", columns.join(", ").replace(" ()", "")));
     }
-    notes.extend(comparison.notes.iter().cloned().chain(named.into_iter().flat_map(matrix::remarks)));
-    let wrapping = textwrap::Options::new(NOTE_WIDTH).word_splitter(textwrap::WordSplitter::NoHyphenation);
+    notes.extend(comparison.notes.iter().cloned());
+    if !named.is_empty() {
+        notes.extend(comparison.scenarios.iter().flat_map(matrix::remarks));
+    }
     parts.push(notes.iter().map(|note| textwrap::fill(note, &wrapping) + "\n").collect());
+    parts.retain(|part| !part.is_empty());
     parts.join("\n")
 }
 

@@ -27,10 +27,15 @@ pub fn html(comparison: &Comparison, promised: &Promises, csv: &str) -> String {
         rows.push(values_of_row(row, plots));
     }
 
+    let mut leading_plots = Vec::new();
     let mut plots_by_axis = Vec::new();
     if let Some(given) = &comparison.axis {
-        let plots = comparison.scenarios.iter().flat_map(|row| axis::plots(row, given));
-        plots_by_axis.extend(plots.map(Value::from_safe_string));
+        for row in &comparison.scenarios {
+            // The first plot of a row is the one that shows its answer.
+            let mut plots = axis::plots(row, given).into_iter().map(Value::from_safe_string);
+            leading_plots.extend(plots.next());
+            plots_by_axis.extend(plots);
+        }
     }
 
     // The faults of the options are only those of the random mix.
@@ -44,6 +49,9 @@ pub fn html(comparison: &Comparison, promised: &Promises, csv: &str) -> String {
     };
     let values = context! {
         csv,
+        answer => super::answer::sentences(comparison),
+        zones => super::zone_table(comparison),
+        leading_plots,
         plots_by_axis,
         verdict => crate::verdict_line(promised),
         promises => Value::from_safe_string(promises::table(promised)),

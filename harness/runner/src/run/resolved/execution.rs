@@ -21,6 +21,7 @@ use crate::run::parts::scenario::ScenarioSteps;
 use crate::run::parts::service::AwaitService;
 use crate::run::parts::waits::LogWaits;
 use crate::spec::faults::{self, PlannedFaults};
+use crate::spec::protocol_settings::ProtocolSettings;
 use crate::spec::rules::Rules;
 use crate::store::observations::Observer;
 use crate::store::run_directory::RunDirectory;
@@ -150,7 +151,9 @@ impl Resolved {
         }
         if let Some(scenario) = &self.scenario {
             let run = recording.directory.map(|directory| directory.path.as_path());
-            let steps = ScenarioSteps::new(scenario, &mut course, &self.system, run, rng.split("scenario"));
+            let variant = ProtocolSettings::of(&self.test.spec, &self.system)?.variant;
+            let steps = ScenarioSteps::new(scenario, &mut course, &self.system, run, rng.split("scenario"))
+                .with_variant(variant);
             parts.insert(0, Box::new(steps.with_zones(members_of_zones)));
         }
         // It comes first, because the scenario and the extension act on its decisions.

@@ -10,6 +10,8 @@ use systems::SystemSpec;
 pub struct Load {
     /// Whether the node of a transaction's first key coordinates it, whichever node the client has called.
     is_coordinated_by_key: bool,
+    /// Whether the lowest node with one of its keys does so instead.
+    pub lowest_coordinates: bool,
     open: BTreeMap<ProcessId, OpenWrite>,
     /// The latest time at which a write began that has succeeded.
     last_success_began: Option<Time>,
@@ -27,7 +29,12 @@ impl Load {
             SystemSpec::Protocol(info) => commits_across_nodes(info.name) && is_leaderless(info.name),
             _ => false,
         };
-        Load { is_coordinated_by_key, open: BTreeMap::new(), last_success_began: None }
+        Load {
+            is_coordinated_by_key,
+            lowest_coordinates: false,
+            open: BTreeMap::new(),
+            last_success_began: None,
+        }
     }
 
     pub fn follow(&mut self, event: &Event, now: Time, state: &State<'_>) {
@@ -57,9 +64,12 @@ impl Load {
         }
 
         let nodes = state.cluster.nodes();
-        let mut owners = call.keys().map(|key| owner(key, &nodes));
-        let first = owners.next()?;
-        owners.any(|other| other != first).then_some(first)
+        let mut owners: Vec<NodeId> = call.keys().map(|key| owner(key, &nodes)).collect();
+        if self.lowest_coordinates {
+            owners.sort_unstable();
+        }
+        let (first, others) = owners.split_first()?;
+        others.iter().any(|other| other != first).then_some(*first)
     }
 
     /// Returns whether a write has succeeded that began at this time or later.

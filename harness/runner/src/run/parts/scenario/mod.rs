@@ -98,6 +98,13 @@ struct Current {
 }
 
 impl<'r> ScenarioSteps<'r> {
+    /// Lets the steps that wait for the load know how a protocol chooses its coordinators.
+    #[must_use]
+    pub fn with_variant(mut self, variant: protocols::Variant) -> ScenarioSteps<'r> {
+        self.load.lowest_coordinates = variant.lowest_coordinates;
+        self
+    }
+
     /// `run` is the run directory, unless the run has no files.
     pub fn new(
         scenario: &'r Scenario,

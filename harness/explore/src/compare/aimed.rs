@@ -1,0 +1,81 @@
+//! The scenarios that aim at the safety of a system under the fault of a row.
+//!
+//! A steady load rarely makes the one call that shows an anomaly, such as a read at the old leader just after
+//! the first write of its successor. So a cell is safe only if these scenarios find nothing either.
+
+use super::plan::PreparedColumn;
+use runner::run::Test;
+use runner::spec::faults::has_elected_leaders;
+use runner::spec::scenario::{Source, classics};
+use runner::spec::{ChosenDefaults, Faults, TestSpec};
+
+/// The classic scenarios for each row.
+const CLASSIC: [(&str, &[&str]); 5] = [
+    ("follower-crash", &["participant-crashes"]),
+    ("leader-crash", &["new-leader-reads", "coordinator-crashes"]),
+    ("leader-in-minority", &["minority-commits", "coordinator-cut-off"]),
+    ("clock-skew", &["slow-clock"]),
+    ("power-loss", &["all-restart", "all-nodes-crash"]),
+];
+
+/// Scenarios for any system with one leader, also without quorums, each with its row and name.
+const FOR_ANY_LEADER: [(&str, &str, &str); 2] = [
+    ("leader-crash", "unreplicated-write", include_str!("scenarios/aimed/unreplicated-write.scenario")),
+    ("leader-in-minority", "old-lease", include_str!("scenarios/aimed/old-lease.scenario")),
+];
+
+/// Returns the aimed tests of a cell. Those that do not suit its system or its target are left out.
+pub fn tests(row: &str, prepared: &PreparedColumn) -> Vec<TestSpec> {
+    let system = &prepared.column.system;
+    let plain = without_load(&prepared.spec);
+
+    let names = CLASSIC.iter().filter(|(name, _)| *name == row).flat_map(|(_, names)| *names);
+    let classics = names.filter_map(|name| classics::find(name));
+    let mut sources: Vec<Source> = classics
+        .filter(|classic| classic.suits(&plain, system))
+        .map(|classic| classic.source().fitted_to(&plain, system))
+        .collect();
+    if has_elected_leaders(system) && system.name() != "sharded"
+        || system.name().starts_with("primary-backup")
+    {
+        let of_row = FOR_ANY_LEADER.iter().filter(|(name, ..)| *name == row);
+        sources.extend(of_row.map(|(_, name, text)| Source {
+            file: format!("{name}.scenario").into(),
+            text: (*text).to_owned(),
+        }));
+    }
+
+    let tests = sources.into_iter().map(|source| TestSpec { scenario: Some(source), ..plain.clone() });
+    tests.filter(|spec| Test::from(spec.clone()).prepare().is_ok()).collect()
+}
+
+/// Returns whether a test is one of [`tests`].
+pub fn is_aimed(spec: &TestSpec) -> bool {
+    spec.scenario.as_ref().is_some_and(|source| source.parse().is_ok_and(|scenario| !scenario.has_load))
+}
+
+/// Returns a test of the same system and environment, with the load and the faults that a scenario expects.
+fn without_load(spec: &TestSpec) -> TestSpec {
+    let usual = TestSpec::new(&spec.system);
+    let mut set = spec.set.clone();
+    // Classic scenarios choose their coordinator by the first key.
+    set.retain(|setting| !setting.0.starts_with("coordinator="));
+    TestSpec {
+        set,
+        workload: None,
+        keys: None,
+        key_dist: None,
+        ops_per_key: None,
+        txn_length: None,
+        reads: None,
+        concurrency: None,
+        retry: false,
+        rate: usual.rate,
+        time_limit: usual.time_limit,
+        chosen_defaults: ChosenDefaults::default(),
+        faults: Faults::Default,
+        nemesis_interval: None,
+        swarm: false,
+        ..spec.clone()
+    }
+}

@@ -1,0 +1,253 @@
+//! The answer of a comparison: a few sentences that are computed from its cells.
+//!
+//! They say where safety ends, who stays down or blocks, and which column is best at what. A lead counts
+//! only if it exceeds the variation between runs.
+
+use super::matrix::{HEALTHY_PERCENT, is_clearly_below, row_of_costs};
+use super::table::number;
+use crate::compare::measure::{Metric, Spread};
+use crate::compare::scenario::{NO_FAULT, RANDOM};
+use crate::compare::{Cell, Comparison, Row};
+use checkers::Verdict;
+use std::collections::BTreeMap;
+
+/// The costs by which columns are ranked, each with its name and its unit.
+const COSTS: [(Metric, &str, &str); 5] = [
+    (Metric::WriteP50Ms, "The median write", " ms"),
+    (Metric::WriteP99Ms, "The 99th percentile of writes", " ms"),
+    (Metric::ReadP50Ms, "The median read", " ms"),
+    (Metric::MessagesPerOk, "The number of messages for an operation", ""),
+    (Metric::AbortedPercent, "The share of aborts", " %"),
+];
+
+/// A wait of this length has outlasted all timeouts.
+const LONG_WAIT_MS: f64 = 5000.0;
+
+/// The most rows whose failovers get a sentence each.
+const MAX_FAILOVERS: usize = 3;
+const MAX_NAMED_ROWS: usize = 4;
+
+/// Returns the sentences, the most important first.
+pub fn sentences(comparison: &Comparison) -> Vec<String> {
+    if comparison.is_empty() {
+        return Vec::new();
+    }
+    let answer = Answer { comparison, names: names(comparison) };
+    let mut sentences = answer.safety();
+    sentences.extend(answer.by_column(is_stuck, "stays down until the repair", "stay down until the repair"));
+    sentences.extend(answer.blocking());
+    sentences.extend(answer.by_column(
+        is_partly_up,
+        "serves only some operations",
+        "serve only some operations",
+    ));
+    sentences.extend(answer.saturation());
+    sentences.extend(answer.failovers());
+    sentences.extend(answer.costs());
+    sentences
+}
+
+/// Returns the name of each column as a sentence has it.
+fn names(comparison: &Comparison) -> Vec<String> {
+    let columns = comparison.column_names();
+    let Some(axis) = &comparison.axis else { return columns };
+    let mut names = Vec::new();
+    for (column, value) in columns.iter().zip(axis.values.iter().cycle()) {
+        names.push(if columns.len() > axis.values.len() {
+            format!("{} with {} {value}", axis.system_of(column), axis.name)
+        } else {
+            format!("{} {value}", axis.name)
+        });
+    }
+    names
+}
+
+fn is_unsafe(cell: &Cell) -> bool {
+    cell.verdicts.contains(&Verdict::Invalid)
+}
+
+fn is_stuck(cell: &Cell) -> bool {
+    2 * cell.timelines.iter().filter(|run| run.is_down_until_repair()).count() > cell.timelines.len()
+}
+
+fn is_partly_up(cell: &Cell) -> bool {
+    let has_fault = cell.timelines.iter().any(|run| run.faults.len() == 1);
+    let served = cell.measured.spread(Metric::ServedPercent).map_or(100.0, |spread| spread.median);
+    has_fault && most(cell, Metric::UnavailableMs) == 0.0 && served < HEALTHY_PERCENT
+}
+
+fn most(cell: &Cell, metric: Metric) -> f64 {
+    cell.measured.spread(metric).unwrap_or_default().most
+}
+
+fn listed(words: &[&str]) -> String {
+    match words {
+        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        _ => words.concat(),
+    }
+}
+
+struct Answer<'c> {
+    comparison: &'c Comparison,
+    names: Vec<String>,
+}
+
+impl Answer<'_> {
+    fn listed(&self, columns: &[usize]) -> String {
+        listed(&columns.iter().map(|column| self.names[*column].as_str()).collect::<Vec<_>>())
+    }
+
+    /// Says which columns have a property in which rows. Columns with the same rows share a sentence.
+    fn by_column(&self, has: fn(&Cell) -> bool, of_one: &str, of_several: &str) -> Vec<String> {
+        let mut groups: BTreeMap<Vec<&str>, Vec<usize>> = BTreeMap::new();
+        for column in 0..self.names.len() {
+            // Any system is down while all of its nodes are.
+            let is_telling = |row: &Row| row.name != "power-loss" || is_unsafe(&row.cells[column]);
+            let rows =
+                self.comparison.scenarios.iter().filter(|row| is_telling(row) && has(&row.cells[column]));
+            groups.entry(rows.map(|row| row.name.as_str()).collect()).or_default().push(column);
+        }
+        groups.remove(&Vec::new());
+        let sentence = |(rows, columns): (Vec<&str>, Vec<usize>)| {
+            let verb = if columns.len() == 1 { of_one } else { of_several };
+            match rows.len() {
+                ..=MAX_NAMED_ROWS => format!("{} {verb} in {}.", self.listed(&columns), listed(&rows)),
+                count => format!("{} {verb} in {count} scenarios.", self.listed(&columns)),
+            }
+        };
+        groups.into_iter().map(sentence).collect()
+    }
+
+    fn safety(&self) -> Vec<String> {
+        let mut sentences = self.by_column(is_unsafe, "is UNSAFE", "are UNSAFE");
+        let rows = &self.comparison.scenarios;
+        for (column, name) in self.names.iter().enumerate() {
+            let losses = rows.iter().map(|row| (most(&row.cells[column], Metric::LostWrites), &row.name));
+            if let Some((lost, row)) = losses.max_by(|one, other| one.0.total_cmp(&other.0))
+                && lost > 0.0
+            {
+                sentences
+                    .push(format!("{name} has lost acknowledged writes: at least {lost} in a run of {row}."));
+            }
+        }
+
+        let is_safe = |column: &usize| {
+            let mut verdicts = rows.iter().flat_map(|row| &row.cells[*column].verdicts).peekable();
+            verdicts.peek().is_some() && verdicts.all(|verdict| *verdict == Verdict::Valid)
+        };
+        let safe: Vec<usize> = (0..self.names.len()).filter(is_safe).collect();
+        if safe.len() == self.names.len() {
+            sentences.push("No run had an anomaly.".to_owned());
+        } else if !safe.is_empty() {
+            sentences.push(format!("No run of {} had an anomaly.", self.listed(&safe)));
+        }
+        let is_lucky = |cell: &Cell| cell.outside_guarantees && !is_unsafe(cell);
+        sentences.extend(self.by_column(is_lucky, "promises no safety", "promise no safety"));
+        sentences
+    }
+
+    fn blocking(&self) -> Vec<String> {
+        let mut sentences = self.by_column(
+            Cell::is_blocked_until_repair,
+            "blocks transactions until the repair",
+            "block transactions until the repair",
+        );
+        if sentences.is_empty() {
+            return sentences;
+        }
+        for (column, name) in self.names.iter().enumerate() {
+            let cells = || self.comparison.scenarios.iter().map(|row| &row.cells[column]);
+            let longest = cells().map(|cell| most(cell, Metric::BlockedMs)).fold(0.0, f64::max);
+            if longest > 0.0 && !cells().any(Cell::is_blocked_until_repair) {
+                let is_split = cells().any(|cell| most(cell, Metric::BlockedInMinorityMs) >= LONG_WAIT_MS);
+                let side = if is_split { " Only the minority of a partition must wait." } else { "" };
+                sentences
+                    .push(format!("{name} decides without the repair, within {:.1} s.{side}", longest / 1e3));
+            }
+        }
+        sentences
+    }
+
+    /// Says at which rate each system no longer keeps up.
+    fn saturation(&self) -> Vec<String> {
+        let Some(axis) = self.comparison.axis.as_ref().filter(|axis| axis.name == "rate") else {
+            return Vec::new();
+        };
+        let cells = row_of_costs(self.comparison).map_or(&[][..], |row| &row.cells);
+        let sentence = |cells: &[Cell]| {
+            let system = axis.system_of(&cells[0].measured.system);
+            let reached = cells.iter().map(|cell| most(cell, Metric::OkPerSecond)).fold(0.0, f64::max);
+            let is_short = |cell: &Cell| cell.timelines.iter().any(|run| run.shortfall.is_some());
+            match cells.iter().position(is_short) {
+                Some(first) => format!(
+                    "{system} serves at most {reached:.0} operations per second, and falls behind at the rate {}.",
+                    axis.values[first]
+                ),
+                None => format!("{system} keeps up with each rate."),
+            }
+        };
+        cells.chunks(axis.values.len()).map(sentence).collect()
+    }
+
+    /// Ranks the outages of the rows in which some columns recover by themselves.
+    fn failovers(&self) -> Vec<String> {
+        let rows = self.comparison.scenarios.iter().filter(|row| row.name != NO_FAULT);
+        let mut rows: Vec<&Row> = rows.collect();
+        if rows.len() > MAX_FAILOVERS {
+            rows.retain(|row| row.name == "leader-crash");
+        }
+        let mut sentences = Vec::new();
+        for row in rows {
+            let subject = format!("In {}, the time without a write", row.name);
+            sentences.extend(self.ranking(row, Metric::UnavailableMs, &subject, " ms"));
+            if row.name == RANDOM || self.comparison.row(NO_FAULT).is_none() {
+                let subject = format!("In {}, the median latency under the fault", row.name);
+                sentences.extend(self.ranking(row, Metric::FaultyP50Ms, &subject, " ms"));
+            }
+        }
+        sentences
+    }
+
+    fn costs(&self) -> Vec<String> {
+        let Some(row) = self.comparison.row(NO_FAULT) else { return Vec::new() };
+        if row.cells.windows(2).any(|pair| pair[0].measured.workload() != pair[1].measured.workload()) {
+            return Vec::new();
+        }
+        // A large matrix has its own table of costs.
+        let shown = if self.comparison.scenarios.len() > MAX_FAILOVERS { &COSTS[..1] } else { &COSTS[..] };
+        shown.iter().filter_map(|(metric, subject, unit)| self.ranking(row, *metric, subject, unit)).collect()
+    }
+
+    /// Says which columns have the lowest and the highest value of a metric. Only those count that stay safe
+    /// and go on to serve.
+    fn ranking(&self, row: &Row, metric: Metric, subject: &str, unit: &str) -> Option<String> {
+        let counts = |cell: &Cell| !(is_stuck(cell) || is_unsafe(cell) || is_partly_up(cell));
+        let cells = row.cells.iter().enumerate().filter(|(_, cell)| counts(cell));
+        let mut ranked: Vec<(usize, Spread)> =
+            cells.filter_map(|(column, cell)| Some((column, cell.measured.spread(metric)?))).collect();
+        ranked.sort_by(|(_, one), (_, other)| one.median.total_cmp(&other.median));
+        let (_, lowest) = *ranked.first()?;
+        let (worst, highest) = *ranked.last()?;
+        if highest.median == 0.0 {
+            return None;
+        }
+
+        let best = ranked.iter().filter(|(_, spread)| !is_clearly_below(&lowest, spread));
+        let best: Vec<usize> = best.map(|(column, _)| *column).collect();
+        let [low, high] = [lowest, highest].map(|spread| number(spread.median));
+        if ranked.len() == 1 {
+            return Some(format!("{subject} is {low}{unit} with {}.", self.listed(&best)));
+        }
+        if best.contains(&worst) {
+            let range = if low == high { low } else { format!("{low} to {high}") };
+            return Some(format!("{subject} is {range}{unit}, and no difference exceeds the noise."));
+        }
+        let factor = highest.median / lowest.median;
+        let times = if factor.is_finite() { format!(", {factor:.1} times as much") } else { String::new() };
+        Some(format!(
+            "{subject} is lowest with {}: {low}{unit}. It is highest with {}: {high}{unit}{times}.",
+            self.listed(&best),
+            self.names[worst]
+        ))
+    }
+}
