@@ -16,8 +16,9 @@ jobs:
     container:
       image: rust:1-bookworm
       options: --privileged --init --volume /var/lib/docker
-    env:
-      DOCKER_HOST: unix:///run/docker-of-tests.sock
+      # In the env of the job, this would also redirect the runner's own docker client.
+      env:
+        DOCKER_HOST: unix:///run/docker-of-tests.sock
     steps:
       - uses: actions/checkout@v4
         with:

@@ -5,6 +5,7 @@
 
 use super::plan::PreparedColumn;
 use runner::run::Test;
+use runner::spec::environment::Environment;
 use runner::spec::faults::has_elected_leaders;
 use runner::spec::scenario::{Source, classics};
 use runner::spec::{ChosenDefaults, Faults, TestSpec};
@@ -45,8 +46,24 @@ pub fn tests(row: &str, prepared: &PreparedColumn) -> Vec<TestSpec> {
         }));
     }
 
+    if let Some(rate) = clock_rate_of_server(prepared) {
+        let first_write = "old: write x -> ok\n";
+        let with_drift = format!("{first_write}clock:drift={rate}:old\n");
+        for source in sources.iter_mut().filter(|source| !source.text.contains("clock:")) {
+            source.text = source.text.replacen(first_write, &with_drift, 1);
+        }
+    }
+
     let tests = sources.into_iter().map(|source| TestSpec { scenario: Some(source), ..plain.clone() });
     tests.filter(|spec| Test::from(spec.clone()).prepare().is_ok()).collect()
+}
+
+/// Returns the rate that the `drift` of the environment gives the leader's clocks in the aimed tests of a
+/// server. Only the simulator can slow a monotonic clock.
+pub fn clock_rate_of_server(prepared: &PreparedColumn) -> Option<f64> {
+    let drift = Environment::of(&prepared.spec).ok()??.drift();
+    let is_slowed = drift > 0 && prepared.spec.has_simulated_servers() && !prepared.column.is_protocol();
+    is_slowed.then(|| f64::from(1000 - drift) / 1000.0)
 }
 
 /// Returns whether a test is one of [`tests`].

@@ -95,7 +95,7 @@ impl ComparePlan {
         let Matrix { axis, columns, mut options, mut scenarios } = matrix;
         let mut columns = prepare(columns, specs, request)?;
         if let Some(axis) = &axis {
-            check_effect(axis, &columns)?;
+            check_effect(axis, &columns, &scenarios)?;
         }
         let has_zones = |it: &PreparedColumn| environment::zone_names(&it.spec, it.file.nodes).len() > 1;
         let is_named = request.scenarios.iter().any(|name| history::typed::name(name) == REGION_LOSS);
@@ -206,16 +206,19 @@ impl ComparePlan {
 }
 
 /// Refuses an axis that cannot act on a system, whose columns would be equal.
-fn check_effect(axis: &Axis, columns: &[PreparedColumn]) -> Result<(), HarnessError> {
+fn check_effect(axis: &Axis, columns: &[PreparedColumn], rows: &[Scenario]) -> Result<(), HarnessError> {
     let item = format!("{}={}", axis.name, axis.values[0]);
     let Ok(Some(stated)) = Environment::parse(&item) else { return Ok(()) };
     let is_of_environment = |prepared: &&PreparedColumn| {
         prepared.column.options.iter().any(|[flag, value]| flag == "--environment" && *value == item)
     };
     for PreparedColumn { column, spec, .. } in columns.iter().filter(is_of_environment) {
-        if let Some(why) = stated.without_effect(spec, &column.system) {
-            let advice = "For a server, write the condition as a fault of a scenario, such as \
-                          clock:drift=0.8:leader or disk:slow=5ms:all, and name it in --scenarios.";
+        let is_aimed = axis.name == "drift"
+            && spec.has_simulated_servers()
+            && rows.iter().any(|row| row.name == scenario::LEADER_IN_MINORITY);
+        if let Some(why) = stated.without_effect(spec, &column.system).filter(|_| !is_aimed) {
+            let advice = "A drift acts on a server with --on sim --scenarios leader-in-minority. Write another \
+                          condition as a fault of a scenario, such as disk:slow=5ms:all.";
             return Err(HarnessError::new(format!("use the axis {}", axis.name), why).advise(advice));
         }
     }
