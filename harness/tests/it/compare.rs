@@ -83,6 +83,13 @@ fn a_lease_is_safe_within_its_assumed_drift_and_unsafe_at_twice_that() {
 }
 
 #[test]
+fn an_axis_that_cannot_act_on_a_system_is_refused() {
+    let store = TempDir::new().unwrap();
+    let refused = run_line("compare raft --on local --axis sync=1ms,5ms", store.path());
+    refused.assert_err(254, &["use the axis sync"]);
+}
+
+#[test]
 fn asynchronous_replication_loses_a_write_when_its_leader_crashes() {
     let store = TempDir::new().unwrap();
     let cells =

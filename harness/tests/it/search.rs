@@ -271,12 +271,10 @@ fn a_search_of_a_system_that_never_starts_ends_after_three_runs() {
 }
 
 #[test]
-fn a_search_says_why_it_outlasts_its_time_budget() {
+fn the_time_budget_ends_a_run_in_progress_and_leaves_it_open() {
     let project = Project::empty();
-    let mut command = project.command("search raft --jobs 1 --time-budget 1s --time-limit 5h --nemesis none");
-    let mut search = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(search.stderr.take().unwrap()).lines().map_while(Result::ok);
-    let has_said = lines.any(|line| line.contains("the search waits until its first run has ended"));
-    terminate(&search);
-    assert_eq!((has_said, search.wait().unwrap().code()), (true, Some(2)));
+    for command in ["search", "sweep"] {
+        let line = format!("{command} raft --jobs 1 --time-budget 1s --time-limit 5h --nemesis none");
+        project.run(&line).assert_out(2, &["0 runs", "not tested"]);
+    }
 }

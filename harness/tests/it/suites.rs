@@ -93,35 +93,31 @@ fn a_test_that_is_set_aside_hides_no_other_step_of_a_script() {
 
 #[test]
 #[ignore = "real: needs ptrace, namespaces, Python and Redis"]
-fn an_excused_failure_is_named_unless_it_is_a_connection_error() {
+fn only_an_outage_excuses_a_failure() {
     let project = project();
     project.write("bug", "10");
-    let wrong = test(&project, 0, " --expect recovery", "Store.test_bugs");
-    assert!(wrong.contains("excuses test_bugs [AssertionError at suite.py:"), "{wrong}");
+    let wrong = test(&project, 1, " --expect recovery", "Store.test_bugs");
+    for part in ["test_bugs [AssertionError at suite.py:", "Its requests, beside the faults:", "control run"] {
+        assert!(wrong.contains(part), "{part}: {wrong}");
+    }
 
     let unreachable = test(&project, 0, " --expect recovery", "Store.test_ping");
-    assert!(unreachable.contains("then recovered") && !unreachable.contains("excuses"), "{unreachable}");
+    assert!(unreachable.contains("then recovered"), "{unreachable}");
 }
 
 #[test]
 #[ignore = "real: needs ptrace, namespaces, Python and Redis"]
-fn a_sweep_names_an_excused_failure_and_keeps_its_output() {
+fn a_sweep_finds_a_wrong_answer_and_deletes_a_run_that_met_only_outages() {
     let project = project();
     project.write("bug", "10");
-    let sweep = |tests: &str| {
-        project
-            .expect(0, &format!("sweep app.toml --seeds 1 --expect recovery -- {OPTIONS} {SUITE} {tests}"))
-            .out
+    let sweep = |code: i32, tests: &str| {
+        let line = format!("sweep app.toml --seeds 1 --no-shrink --expect recovery -- {OPTIONS} {SUITE} {tests}");
+        project.expect(code, &line).out
     };
 
-    let unreachable = sweep("Store.test_ping");
-    assert!(!unreachable.contains("excuses"), "{unreachable}");
+    sweep(0, "Store.test_ping");
     assert_eq!(project.shell("find store -name history.jsonl"), "");
-
-    let wrong = sweep("Store.test_bugs");
-    let warning = wrong.lines().find(|it| it.contains("excuses test_bugs [AssertionError")).expect(&wrong);
-    let folder = warning.rsplit(' ').next().unwrap();
-    assert!(project.shell(&format!("cat {folder}/failed-at-*.log")).contains("AssertionError"));
+    assert!(sweep(1, "Store.test_bugs").contains("test_bugs [AssertionError"));
 }
 
 #[test]

@@ -254,7 +254,9 @@ pub fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[
     }
     if columns.iter().any(|prepared| super::aimed::clock_rate_of_server(prepared).is_some()) {
         unmet.retain(|warning| !warning.contains("without drift of"));
-        unmet.insert("The drift slows a server only in the aimed scenarios, which decide its safety".to_owned());
+        unmet.insert(
+            "The drift slows a server only in the aimed scenarios, which decide its safety".to_owned(),
+        );
     }
     notes.extend(unmet.into_iter().map(|warning| warning + "."));
     if scenarios.iter().any(|scenario| scenario.name != NO_FAULT) {

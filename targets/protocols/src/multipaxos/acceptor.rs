@@ -33,7 +33,7 @@ impl MultiPaxos {
         if ballot < self.lowest_ballot() {
             return self.refuse(from, ballot, out);
         }
-        if self.prefix() > after + Self::MAX_SLOTS {
+        if self.prefix() > after + Self::MAX_SLOTS || after < self.base {
             // The chosen commands do not fit into one message: the candidate must learn them before it can
             // lead.
             return self.send_chosen(from, after, out);
@@ -52,7 +52,7 @@ impl MultiPaxos {
 
     /// Returns the promise for a ballot, with everything chosen or accepted after slot `after`.
     pub(super) fn promise(&self, ballot: Ballot, after: u64) -> Message {
-        let mut chosen: Vec<Command> = self.log.iter().skip(after as usize).cloned().collect();
+        let mut chosen: Vec<Command> = self.log.iter().skip((after - self.base) as usize).cloned().collect();
         // Planted bug promise-omits-chosen: it reports what it has accepted, but not what it knows to be
         // chosen.
         if self.has(Bug::PromiseOmitsChosen) {

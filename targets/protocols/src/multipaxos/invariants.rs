@@ -103,8 +103,9 @@ impl Invariants {
         let counts_under = leads.or(observed.leads);
         observed.leads = leads;
         if observed.known < state.prefix() {
+            observed.known = observed.known.max(state.base);
             while observed.known < state.prefix() {
-                let Some(command) = state.log.get(observed.known as usize) else { break };
+                let Some(command) = state.log.get((observed.known - state.base) as usize) else { break };
                 observed.known += 1;
                 self.check_choice(node, observed.known, digest(command), (counts_under, state))?;
             }

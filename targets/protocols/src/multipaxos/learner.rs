@@ -16,7 +16,7 @@ use history::{NodeId, Time};
 impl MultiPaxos {
     /// Returns the last slot up to which all commands are known to be chosen, and applied.
     pub(super) fn prefix(&self) -> u64 {
-        self.log.len() as u64
+        self.base + self.log.len() as u64
     }
 
     /// Applies the chosen command of the next slot and replies to the client that waits for it.
@@ -62,7 +62,11 @@ impl MultiPaxos {
 
     /// Sends the commands chosen after this slot to `to`, as many as fit into a message.
     pub(super) fn send_chosen(&self, to: NodeId, after: u64, out: &mut Output) {
-        let from = self.log.iter().skip(after as usize);
+        let Some(known) = after.checked_sub(self.base) else {
+            let message = Message::Snapshot { last: self.prefix(), store: Box::new(self.store.clone()) };
+            return out.push(Effect::Send { to, message });
+        };
+        let from = self.log.iter().skip(known as usize);
         let commands: Vec<Command> = from.take(Self::MAX_SLOTS as usize).cloned().collect();
         if !commands.is_empty() {
             out.push(Effect::Send { to, message: Message::Chosen { after, commands } });

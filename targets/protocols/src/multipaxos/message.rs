@@ -130,6 +130,13 @@ pub enum Message {
         /// The ballot of that leader.
         ballot: Ballot,
     },
+    /// Sends the state to a node that lacks commands which the sender has dropped.
+    Snapshot {
+        /// The last slot whose command was applied.
+        last: u64,
+        /// The state after that command.
+        store: Box<crate::Store>,
+    },
 }
 
 impl fmt::Debug for Command {

@@ -74,6 +74,7 @@
 //! * `election.rs`: pre-vote, phase 1, stepping down
 //! * `commander.rs`: phase 2 and heartbeats
 //! * `learner.rs`: learning chosen commands, catching up
+//! * `snapshot.rs`: replacing the log by the state
 //! * `read.rs`: linearizable reads
 //! * `transfer.rs`: leadership transfer
 //! * `leader.rs`, `role.rs`: the state of each role
@@ -85,7 +86,6 @@
 //!
 //! ## What we left out
 //!
-//! * Snapshots: the whole log is kept in memory and on disk, and a node that lags is sent all that it lacks.
 //! * Membership changes (the configurations of PMMC §2.1, with a window α).
 //! * Collocated-roles shortcuts that save messages, fast quorums, leaderless variants.
 //! * Disks that lose data after a successful sync.
@@ -100,6 +100,7 @@ mod message;
 mod read;
 mod record;
 mod role;
+mod snapshot;
 mod transfer;
 
 pub use invariants::Invariants;
@@ -129,7 +130,9 @@ pub struct MultiPaxos {
     promised: Ballot,
     /// Durable: the last accepted command for each slot that is not known to be chosen.
     accepted: BTreeMap<u64, (Ballot, Command)>,
-    /// The chosen commands from slot 1 on, without gaps.
+    /// The last slot whose command was dropped for a snapshot.
+    base: u64,
+    /// The chosen commands after that slot, without gaps.
     log: Vec<Command>,
     /// The state after applying the log.
     store: Store,
@@ -170,8 +173,7 @@ impl Protocol for MultiPaxos {
         now: Time,
         rng: Rng,
     ) -> MultiPaxos {
-        let Recovered { promised, accepted, log } = Recovered::read(disk);
-        let mut store = Store::default();
+        let Recovered { promised, accepted, base, mut store, log } = Recovered::read(disk);
         for command in &log {
             if let Command::Call { call_id, call, at } = command {
                 store.apply(*call_id, call, *at);
@@ -184,6 +186,7 @@ impl Protocol for MultiPaxos {
             rng,
             promised,
             accepted,
+            base,
             log,
             store,
             highest: promised,
@@ -199,6 +202,8 @@ impl Protocol for MultiPaxos {
     }
 
     fn handle(&mut self, now: Time, input: Input<Message>, out: &mut Output) {
+        // Not after the step, because the invariants have yet to see the commands that it chooses.
+        self.compact(out);
         match input {
             Input::Message { from, message } => self.receive(now, from, message, out),
             Input::Request { id, call_id, call } => self.request(now, id, (call_id, call), out),
@@ -278,6 +283,7 @@ impl MultiPaxos {
             }
             Message::Learn { after } => self.send_chosen(from, after, out),
             Message::Chosen { after, commands } => self.handle_chosen(now, after, commands, out),
+            Message::Snapshot { last, store } => self.install(now, last, *store, out),
             Message::TakeOver { ballot } => self.handle_take_over(now, ballot, out),
         }
     }

@@ -1,6 +1,7 @@
 //! The records that a node writes to disk.
 
 use super::message::{Command, Slots};
+use crate::Store;
 use crate::paxos::Ballot;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -28,6 +29,13 @@ pub enum Record {
         /// The commands, in the order of their slots.
         commands: Vec<Command>,
     },
+    /// The state in place of all commands up to a slot. It is the first record.
+    Snapshot {
+        /// The last slot whose command was applied.
+        last: u64,
+        /// The state after that command.
+        store: Box<Store>,
+    },
 }
 
 /// The state recovered from disk.
@@ -36,16 +44,23 @@ pub(super) struct Recovered {
     pub(super) promised: Ballot,
     /// The accepted commands of slots that are not known to be chosen.
     pub(super) accepted: BTreeMap<u64, (Ballot, Command)>,
-    /// The chosen commands from slot 1 on.
+    /// The last slot of the snapshot, and the state after it.
+    pub(super) base: u64,
+    pub(super) store: Store,
+    /// The chosen commands after that slot.
     pub(super) log: Vec<Command>,
 }
 
 impl Recovered {
     /// Recovers the state from all records of a node, in order.
     pub(super) fn read(records: Vec<Record>) -> Recovered {
-        let mut found = Recovered { promised: Ballot::NONE, accepted: BTreeMap::new(), log: Vec::new() };
+        let mut found = Recovered { promised: Ballot::NONE, accepted: BTreeMap::new(), base: 0, store: Store::default(), log: Vec::new() };
         for record in records {
             match record {
+                Record::Snapshot { last, store } => {
+                    found.base = last;
+                    found.store = *store;
+                }
                 Record::Promised(ballot) => found.promised = found.promised.max(ballot),
                 Record::Accepted { chosen, ballot, entries } => {
                     found.learn(chosen);
@@ -56,21 +71,25 @@ impl Recovered {
                 Record::Chosen { after, commands } => {
                     found.learn(after);
                     // Commands after a gap are ignored. Without a planted bug there are none.
-                    if found.log.len() as u64 == after {
+                    if found.prefix() == after {
                         found.log.extend(commands);
                     }
                 }
             }
         }
-        let known = found.log.len() as u64;
+        let known = found.prefix();
         found.accepted.retain(|slot, _| *slot > known);
         found
     }
 
+    fn prefix(&self) -> u64 {
+        self.base + self.log.len() as u64
+    }
+
     /// The commands accepted up to this slot are chosen.
     fn learn(&mut self, chosen: u64) {
-        while (self.log.len() as u64) < chosen
-            && let Some((_, command)) = self.accepted.remove(&(self.log.len() as u64 + 1))
+        while self.prefix() < chosen
+            && let Some((_, command)) = self.accepted.remove(&(self.prefix() + 1))
         {
             self.log.push(command);
         }
@@ -80,6 +99,7 @@ impl Recovered {
 impl fmt::Debug for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Record::Snapshot { last, .. } => write!(f, "snapshot up to {last}"),
             Record::Promised(ballot) => write!(f, "promised {ballot}"),
             Record::Accepted { chosen, ballot, entries } => {
                 write!(f, "accepted by {ballot} [{:?}], chosen up to {chosen}", Slots(entries))
