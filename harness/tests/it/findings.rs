@@ -1,4 +1,4 @@
-//! The commands of the pages on findings give the results that they state.
+//! The commands of the two pages on findings in `targets/systems/examples` give the results that they state.
 
 use crate::test_program::{ProgramResult, tribunal};
 use std::os::unix::fs::symlink;
@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
-const KNOWN: &str = include_str!("../../../docs/findings.md");
-const NEW: &str = include_str!("../../../docs/new-findings.md");
+const KNOWN: &str = include_str!("../../../targets/systems/examples/FINDINGS.md");
+const NEW: &str = include_str!("../../../targets/systems/examples/NEW-FINDINGS.md");
 
 /// Returns the lines of all code blocks of a page that have this label.
 fn lines_of(page: &'static str, label: &str) -> Vec<&'static str> {
