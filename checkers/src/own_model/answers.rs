@@ -85,12 +85,28 @@ fn is_answered_as_first(
     let as_first = parts_at(evidence, reverse, 0);
     let Some(usual) = as_second.first() else { return true };
 
+    // Of two equal requests, either may have come second.
+    let is_symmetric = order.indexes == reverse.indexes;
+    let of_peer = parts_of(evidence, subject, &subject.pair[order.indexes[0]]);
+    // A part that only names the answering node has one value on each node.
+    let mut of_nodes = vec![(subject.pair[order.indexes[1]].node, &observed)];
+    of_nodes.push((subject.pair[order.indexes[0]].node, &of_peer));
+    of_nodes.extend(reverse.twins.iter().map(|twin| twin.pair[0].node).zip(&as_first));
+    let differs_on_one_node = |path: &String| {
+        let mut seconds = order.twins.iter().map(|twin| twin.pair[1].node).zip(&as_second);
+        seconds.any(|(node, second)| {
+            of_nodes.iter().any(|(same, parts)| *same == node && parts.get(path) != second.get(path))
+        })
+    };
+
     observed.keys().chain(usual.keys()).any(|path| {
         let [value, other] = [&observed, usual].map(|parts| parts.get(path));
         // A further twin is not worth a value that may be a generated id.
         let may_be_id = path != "status"
             && value.into_iter().chain(other).any(|text| text.len() > 1 && text.contains(char::is_numeric));
         value != other
+            && (!is_symmetric || of_peer.get(path) == value)
+            && differs_on_one_node(path)
             && as_second.iter().all(|parts| parts.get(path) == other)
             && as_first.iter().all(|parts| parts.get(path) == value)
             && !(as_first.is_empty() && may_be_id)

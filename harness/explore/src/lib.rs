@@ -3,6 +3,7 @@
 
 #![expect(missing_docs, reason = "items are public for the other crates of the harness, and not for users")]
 
+mod child_process;
 pub mod classics;
 pub mod compare;
 pub mod deadline;

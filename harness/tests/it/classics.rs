@@ -1,4 +1,4 @@
-//! The classic scenarios all together: in `test --scenario classic`, and in sweeps and searches.
+//! The classic scenarios all together: in `test --scenario classic`, and in sweeps.
 
 use crate::project::Project;
 use crate::test_program::json_lines;
@@ -123,10 +123,13 @@ fn a_sweep_begins_with_the_scenarios_and_its_seeds_keep_their_tests() {
 
 #[test]
 #[ignore = "real: needs ptrace, namespaces and a C compiler"]
-fn a_search_of_a_server_finds_a_classic_mistake_with_its_scenarios() {
+fn a_sweep_of_a_server_finds_a_classic_mistake_with_its_scenarios() {
     let project = Project::raft_in_c();
     let said = project
-        .expect(1, "search raft.toml --set mistake=read-without-quorum --fail-fast --no-shrink --jobs 1")
+        .expect(
+            1,
+            "sweep raft.toml --on sim --set mistake=read-without-quorum --fail-fast --no-shrink --jobs 1",
+        )
         .out;
     assert!(said.contains("0 runs: ") && said.contains("likely mistake: "), "{said}");
     assert!(said.contains("0 errors; scenarios FAILED\n"), "{said}");

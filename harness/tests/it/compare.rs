@@ -124,11 +124,7 @@ fn the_zones_of_clients_and_leaders_make_a_table_and_columns_have_labels() {
 #[test]
 fn three_phase_commit_can_lose_atomicity_in_a_partition() {
     let store = TempDir::new().unwrap();
-    // The partition must begin between the phases of a transaction, which take longer between regions.
-    let cell = &compare(
-        "3pc --scenarios leader-in-minority --runs 1 --environment three-regions --nodes 3 --rate 40",
-        store.path(),
-    )[0][0];
+    let cell = &compare("3pc --scenarios leader-in-minority --runs 1 --rate 10", store.path())[0][0];
     assert_eq!((&cell["verdict"], &cell["outside_guarantees"]), (&json!("invalid: AC1"), &json!(true)));
 
     let repeated =

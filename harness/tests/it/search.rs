@@ -1,12 +1,9 @@
 //! `tribunal search`, and faults at places.
 
 use crate::project::Project;
-use crate::test_program::terminate;
 use serde_json::Value;
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
-use std::process::Stdio;
 
 const RACES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/races");
 const HISTORY: &str = "store/latest/history.jsonl";

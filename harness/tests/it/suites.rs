@@ -97,7 +97,8 @@ fn only_an_outage_excuses_a_failure() {
     let project = project();
     project.write("bug", "10");
     let wrong = test(&project, 1, " --expect recovery", "Store.test_bugs");
-    for part in ["test_bugs [AssertionError at suite.py:", "Its requests, beside the faults:", "control run"] {
+    for part in ["test_bugs [AssertionError at suite.py:", "Its requests, beside the faults:", "control run"]
+    {
         assert!(wrong.contains(part), "{part}: {wrong}");
     }
 
@@ -111,7 +112,8 @@ fn a_sweep_finds_a_wrong_answer_and_deletes_a_run_that_met_only_outages() {
     let project = project();
     project.write("bug", "10");
     let sweep = |code: i32, tests: &str| {
-        let line = format!("sweep app.toml --seeds 1 --no-shrink --expect recovery -- {OPTIONS} {SUITE} {tests}");
+        let line =
+            format!("sweep app.toml --seeds 1 --no-shrink --expect recovery -- {OPTIONS} {SUITE} {tests}");
         project.expect(code, &line).out
     };
 

@@ -3,7 +3,9 @@
 //! A steady load rarely makes the one call that shows an anomaly, such as a read at the old leader just after
 //! the first write of its successor. So a cell is safe only if these scenarios find nothing either.
 
+use super::load::is_coordinated_by_key;
 use super::plan::PreparedColumn;
+use super::scenario::LEADER_IN_MINORITY;
 use runner::run::Test;
 use runner::spec::environment::Environment;
 use runner::spec::faults::has_elected_leaders;
@@ -14,7 +16,7 @@ use runner::spec::{ChosenDefaults, Faults, TestSpec};
 const CLASSIC: [(&str, &[&str]); 5] = [
     ("follower-crash", &["participant-crashes"]),
     ("leader-crash", &["new-leader-reads", "coordinator-crashes"]),
-    ("leader-in-minority", &["minority-commits", "coordinator-cut-off"]),
+    ("leader-in-minority", &["minority-commits"]),
     ("clock-skew", &["slow-clock"]),
     ("power-loss", &["all-restart", "all-nodes-crash"]),
 ];
@@ -24,6 +26,9 @@ const FOR_ANY_LEADER: [(&str, &str, &str); 2] = [
     ("leader-crash", "unreplicated-write", include_str!("scenarios/aimed/unreplicated-write.scenario")),
     ("leader-in-minority", "old-lease", include_str!("scenarios/aimed/old-lease.scenario")),
 ];
+
+/// The scenario for a commit protocol in a partition, in which the two sides may decide differently.
+const PARTICIPANT_CUT_OFF: &str = include_str!("scenarios/aimed/participant-cut-off.scenario");
 
 /// Returns the aimed tests of a cell. Those that do not suit its system or its target are left out.
 pub fn tests(row: &str, prepared: &PreparedColumn) -> Vec<TestSpec> {
@@ -46,6 +51,10 @@ pub fn tests(row: &str, prepared: &PreparedColumn) -> Vec<TestSpec> {
         }));
     }
 
+    if row == LEADER_IN_MINORITY && is_coordinated_by_key(system) {
+        let text = PARTICIPANT_CUT_OFF.to_owned();
+        sources.push(Source { file: "participant-cut-off.scenario".into(), text });
+    }
     if let Some(rate) = clock_rate_of_server(prepared) {
         let first_write = "old: write x -> ok\n";
         let with_drift = format!("{first_write}clock:drift={rate}:old\n");

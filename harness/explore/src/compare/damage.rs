@@ -1,11 +1,15 @@
 //! What a fault has done to the data of a run: the writes that were lost, and the locks that were held.
 
-use super::measure::Metric;
+use super::measure::{Metric, time_of};
 use checkers::Verdict;
 use checkers::transactions::atomicity::longest_time_in_doubt;
 use history::{Call, Fault, History, Key, NodeId, Op, Outcome, Reply};
 use runner::run::RunResult;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// How long a node may take to learn of a new leader after a partition.
+const SETTLING: Duration = Duration::from_secs(1);
 
 /// Returns the metrics of a run that concern blocked transactions and lost writes.
 pub fn metrics(result: &RunResult, is_split: bool) -> Vec<(Metric, f64)> {
@@ -49,12 +53,13 @@ fn minority(history: &History, nodes: u16) -> BTreeSet<NodeId> {
 /// if no later write has succeeded.
 fn lost_writes(history: &History) -> usize {
     let mut by_key: BTreeMap<Key, Vec<Op<'_>>> = BTreeMap::new();
-    // A read behind a partition may be stale although nothing is lost.
     let mut cuts = checkers::fault_spans(history);
     cuts.retain(|span| matches!(span.fault, Fault::Cut { .. }));
+    // Such a read may be stale although nothing is lost.
     let is_behind_cut = |op: &Op<'_>| {
+        let is_soon_after = |end| time_of(history, op.invoked) < time_of(history, end) + SETTLING;
         cuts.iter()
-            .any(|cut| cut.requested_at < op.invoked && cut.ended.is_none_or(|(_, end)| op.invoked < end))
+            .any(|cut| cut.requested_at < op.invoked && cut.ended.is_none_or(|(_, end)| is_soon_after(end)))
     };
     for op in history.ops().filter(|op| !(op.call.is_read() && is_behind_cut(op))) {
         if let Some(key) = op.call.keys().next() {

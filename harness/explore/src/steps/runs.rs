@@ -1,7 +1,7 @@
 //! Runs the command of `steps` once, in another process of this program.
 
 use super::{Failure, Finding, text};
-use crate::sweep::child::run_until_stopped;
+use crate::child_process::run_until_stopped;
 use cluster::HarnessError;
 use runner::backends::nodes::program;
 use runner::check::rules::{EXCUSED, failed_test, is_lasting};

@@ -1,9 +1,8 @@
 //! Runs one test of a sweep in another process of this program, and reads its result.
 
+use crate::child_process::run_until_stopped;
 use checkers::Verdict;
 use cluster::HarnessError;
-use linux::process::Process;
-use runner::backends::sim_servers::share_setups;
 use runner::check::reach::Reach;
 use runner::run::places::Explored;
 use runner::run::program;
@@ -11,22 +10,13 @@ use runner::spec::{TestSpec, command, passwords};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::process::{Command, ExitStatus, Output, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::process::{Command, ExitStatus};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use std::{io, thread};
 
 /// The status with which the program ends if it refuses its arguments. Another attempt would end the same
 /// way.
 pub const REFUSED: u8 = 254;
-
-/// The signal that ends the run of a child cleanly, however often it is sent. SIGINT and SIGTERM do not suit:
-/// a terminal sends Ctrl-C to the child too, and a second such signal makes it exit at once. The parent-death
-/// signal may also arrive twice.
-const STOP_SIGNAL: i32 = vm::STOP_SIGNAL;
-/// The time between two checks whether a process must be stopped.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How a test ended: the part of the output of `tribunal test --json` that a sweep records.
 #[derive(Debug, Default, Deserialize)]
@@ -78,32 +68,6 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
     // A process that crashed has not named its run.
     ended.run = ended.run.or_else(|| Some(runner::store::runs::all(store).ok()?.pop()?.run_directory.path));
     Ok(ended)
-}
-
-/// Runs another process of this program, and returns its output. When `stop` becomes true, the run in that
-/// process ends cleanly, too, also if this process is killed.
-pub(crate) fn run_until_stopped(command: &mut Command, stop: &AtomicBool) -> io::Result<Output> {
-    share_setups(command);
-    // Linux sends the parent-death signal when the spawning thread exits, so this thread waits for the child.
-    linux::process::signal_on_parent_exit(command, STOP_SIGNAL);
-    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    let process = Process::of(child.id());
-    let (sender, receiver) = mpsc::channel();
-    thread::spawn(move || sender.send(child.wait_with_output()));
-
-    let mut is_signalled = false;
-    loop {
-        match receiver.recv_timeout(POLL_INTERVAL) {
-            Ok(output) => return output,
-            Err(RecvTimeoutError::Disconnected) => return Err(io::Error::other("its output is lost")),
-            Err(RecvTimeoutError::Timeout) if stop.load(Ordering::Relaxed) && !is_signalled => {
-                is_signalled = true;
-                // It may have ended meanwhile.
-                let _gone = process.map(|process| process.signal(STOP_SIGNAL));
-            }
-            Err(RecvTimeoutError::Timeout) => {}
-        }
-    }
 }
 
 /// Reads the result of a child from its last line of JSON. If the child has crashed, the error is the line

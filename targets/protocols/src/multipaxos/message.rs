@@ -196,6 +196,7 @@ impl fmt::Debug for Message {
             Message::Learn { after } => write!(f, "Learn after {after}"),
             Message::Chosen { after, commands } => write!(f, "Chosen after {after} {commands:?}"),
             Message::TakeOver { ballot } => write!(f, "Takeover from {ballot}"),
+            Message::Snapshot { last, .. } => write!(f, "Snapshot up to {last}"),
         }
     }
 }

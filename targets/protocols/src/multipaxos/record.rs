@@ -54,7 +54,13 @@ pub(super) struct Recovered {
 impl Recovered {
     /// Recovers the state from all records of a node, in order.
     pub(super) fn read(records: Vec<Record>) -> Recovered {
-        let mut found = Recovered { promised: Ballot::NONE, accepted: BTreeMap::new(), base: 0, store: Store::default(), log: Vec::new() };
+        let mut found = Recovered {
+            promised: Ballot::NONE,
+            accepted: BTreeMap::new(),
+            base: 0,
+            store: Store::default(),
+            log: Vec::new(),
+        };
         for record in records {
             match record {
                 Record::Snapshot { last, store } => {

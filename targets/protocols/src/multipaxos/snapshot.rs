@@ -42,10 +42,16 @@ impl MultiPaxos {
     /// Replaces all records on disk by the present state.
     fn rewrite(&self, out: &mut Output) {
         let last = self.prefix();
-        let mut records =
-            vec![Record::Snapshot { last, store: Box::new(self.store.clone()) }, Record::Promised(self.promised)];
+        let mut records = vec![
+            Record::Snapshot { last, store: Box::new(self.store.clone()) },
+            Record::Promised(self.promised),
+        ];
         for (slot, (ballot, command)) in &self.accepted {
-            records.push(Record::Accepted { chosen: last, ballot: *ballot, entries: vec![(*slot, command.clone())] });
+            records.push(Record::Accepted {
+                chosen: last,
+                ballot: *ballot,
+                entries: vec![(*slot, command.clone())],
+            });
         }
         out.push(Effect::Rewrite(records));
     }

@@ -180,7 +180,8 @@ fn report(convention: &'static str, racing: &'static str, seed: u64) -> Report {
         requests: 0,
         limited_until: Time::ZERO,
     };
-    let time_limit = Duration::from_secs(if convention == "limit" { 4 } else { 2 });
+    // These conventions make the workload wait.
+    let time_limit = Duration::from_secs(if ["limit", "202"].contains(&convention) { 4 } else { 2 });
     serve(options, time_limit, seed, |requests, now| shop.answer(requests, now)).0
 }
 
