@@ -83,6 +83,18 @@ fn a_lease_is_safe_within_its_assumed_drift_and_unsafe_at_twice_that() {
 }
 
 #[test]
+#[ignore = "soak: needs ptrace, namespaces and a C compiler"]
+fn soak_a_drift_breaks_the_lease_of_a_server() {
+    let project = Project::raft_in_c();
+    let systems = "raft.toml raft.toml:mistake=lease-without-margin";
+    let options = "--on sim --rate 10 --scenarios leader-in-minority --axis drift=0%,80%";
+    project.expect(0, &format!("compare {systems} {options}"));
+    let cells = &json_file(&project.path("store/compare.json"))["scenarios"][0]["cells"];
+    let is_unsafe = [0, 1, 2, 3].map(|column| cells[column]["aimed"]["old-lease"] == "invalid");
+    assert_eq!(is_unsafe, [false, false, false, true]);
+}
+
+#[test]
 fn an_axis_that_cannot_act_on_a_system_is_refused() {
     let store = TempDir::new().unwrap();
     let refused = run_line("compare raft --on local --axis sync=1ms,5ms", store.path());

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/images");
+const TICKETS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/applications/tickets");
 const OF_STORE: &str = "/usr/bin/redis-{server,cli}";
 const OF_SHOP: &str = "/usr/bin/{python3,redis-server} /usr/sbin/{gosu,nginx} /sbin/ldconfig /etc/ld.so.cache /usr/lib/{python3.*,postgresql} \
                        /usr/share/{postgresql,zoneinfo/UTC} /usr/lib/python3/dist-packages/{grpc,psycopg,six.py,typing_extensions.py}";
@@ -244,6 +245,24 @@ fn soak_five_simulated_containers_repeat_exactly_and_a_search_finds_their_bugs()
     let shrunk = project.expect(1, &format!("shrink {} --time-budget 15m", run.trim())).out;
     assert!(shrunk.contains("0 operations, 1 fault,"), "{shrunk}");
     assert!(project.expect(1, "replay store/latest/bug.tribunal --trust").out.contains("event for event"));
+}
+
+#[test]
+#[ignore = "soak: sweeps for a quarter of an hour"]
+fn soak_init_and_one_sweep_find_a_race_a_double_charge_and_a_leak_in_a_pool() {
+    let services @ Services(project) = &Services::with_image_of("/usr/bin/python3 /usr/lib/python3.*");
+    services.shell(&format!("rm *.py *.yaml *.toml Dockerfile; cp '{TICKETS}'/* ."));
+    let printed = project.expect(0, "init").out;
+    let sweep = printed.lines().find_map(|line| line.strip_prefix("  tribunal ")).expect("it has a command");
+    project.expect(0, sweep);
+
+    services.shell("echo BUGS=race,charge,pool >>.env");
+    let found = project.expect(1, &sweep.replace("5m", "10m")).out;
+    for symptom in
+        ["race of POST /events/{event_id}/bookings", "AssertionError at test_shop.py", "after the repair"]
+    {
+        assert!(found.contains(symptom), "{symptom}: {found}");
+    }
 }
 
 #[test]

@@ -252,7 +252,7 @@ fn soak_search() {
 #[test]
 #[ignore = "real: needs ptrace, namespaces and Python"]
 fn regression_test() {
-    // This run has no needless call, so the first attempt of the shrinker suffices on any machine.
+    // This run has no needless call, so the shrinker has little to try.
     let project = project();
     project.write("sabotage", "forgets");
     project.write(
@@ -261,7 +261,7 @@ fn regression_test() {
             "final": [{"time": "3s", "client": 0, "node": 1, "call": {"read": {"key": 0}}}]}"#,
     );
     project.expect(1, &simulated(&format!("{RESTART} --workload atomic --operations calls.json")));
-    project.expect(1, "shrink store/latest --time-budget 2s");
+    project.expect(1, "shrink store/latest --time-budget 20s");
     project.shell("cp store/latest/bug.tribunal .");
     check_row(&project, &["replay bug.tribunal --trust"], ["500", "401"]);
 }

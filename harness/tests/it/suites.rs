@@ -97,8 +97,7 @@ fn only_an_outage_excuses_a_failure() {
     let project = project();
     project.write("bug", "10");
     let wrong = test(&project, 1, " --expect recovery", "Store.test_bugs");
-    for part in ["test_bugs [AssertionError at suite.py:", "Its requests, beside the faults:", "control run"]
-    {
+    for part in ["test_bugs [AssertionError at suite.py:", "SETNX to n1: ok", "control run"] {
         assert!(wrong.contains(part), "{part}: {wrong}");
     }
 
@@ -120,6 +119,22 @@ fn a_sweep_finds_a_wrong_answer_and_deletes_a_run_that_met_only_outages() {
     sweep(0, "Store.test_ping");
     assert_eq!(project.shell("find store -name history.jsonl"), "");
     assert!(sweep(1, "Store.test_bugs").contains("test_bugs [AssertionError"));
+}
+
+#[test]
+fn init_takes_the_compose_file_the_document_and_the_runner_of_a_folder_and_overwrites_nothing() {
+    let project = Project::empty();
+    project.shell(concat!(
+        "cp '",
+        env!("CARGO_MANIFEST_DIR"),
+        "'/tests/it/applications/tickets/* . && echo IMAGE=a >.env"
+    ));
+    project.run("init").assert_out(0, &["2 writes and 1 read", "to front, port 8000", "recovery -- pytest"]);
+    assert!(project.read(".github/workflows/tribunal.yml").contains("tribunal sweep tribunal.toml --on sim"));
+
+    project.write("tribunal.toml", "mine");
+    project.expect(254, "init");
+    assert_eq!(project.read("tribunal.toml"), "mine");
 }
 
 #[test]

@@ -36,7 +36,12 @@ pub(super) struct Queue {
 
 /// Returns whether a test has a suite whose requests can be failed one by one.
 fn has_steps(spec: &TestSpec) -> bool {
-    spec.swarm && spec.strikes.is_empty() && TestSpec { swarm: false, ..spec.clone() }.can_have_steps()
+    if !spec.swarm || !spec.strikes.is_empty() || spec.command.is_empty() {
+        return false;
+    }
+    // Only the system says which simulator `--on sim` means.
+    let Ok(system) = runner::spec::setup::system(spec) else { return false };
+    TestSpec { swarm: false, on: spec.on.clone().for_system(&system), ..spec.clone() }.can_have_steps()
 }
 
 /// Returns the arguments of a combination for one value of `--step`.

@@ -45,8 +45,11 @@ pub(super) fn check(
     context.files.add_tokens(&history);
     let mut custom = check_rules(context, &observed, &history, stop);
     for (check, log) in awaiting_control(context, &custom, &history) {
-        store_verdict_so_far(context, &custom, &file, &history, reporter);
-        Controls { context, check, history: &history, stop }.decide(log, &mut custom, reporter);
+        let controls = Controls { context, check, history: &history, stop };
+        if controls.are_due(&log) {
+            store_verdict_so_far(context, &custom, &file, &history, reporter);
+        }
+        controls.decide(log, &mut custom, reporter);
     }
     set_aside_usual_retries(context, &mut custom, reporter, stop);
     mask_reports(&mut custom);

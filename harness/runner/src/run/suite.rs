@@ -85,6 +85,14 @@ pub(super) struct Controls<'c> {
 }
 
 impl Controls<'_> {
+    /// Returns whether [`Controls::decide`] will make a run.
+    pub fn are_due(&self, log: &SuiteLog) -> bool {
+        let properties = self.context.spec().on.properties();
+        let interruptions = log.controls(&fault_attempts(self.history), properties.replays_exactly);
+        let has_suspects = self.check.expects_recovery && log.suspects().next().is_some();
+        !properties.has_given_nodes && (has_suspects || log.may_have_leftovers() && !interruptions.is_empty())
+    }
+
     /// Makes the control runs, and replaces the report of the suite among `reports`.
     pub fn decide(&self, mut log: SuiteLog, reports: &mut [Report], reporter: &mut dyn Reporter) {
         let Controls { context, check, history, .. } = *self;

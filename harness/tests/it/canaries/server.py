@@ -50,9 +50,12 @@ def answer(method, path, body):
     if path == "/login":
         return 200, json.dumps({"token": canary_of("login_token")})
     if path.startswith("/forward"):
-        with socket.create_connection((PEER, 7000), timeout=5) as peer:
-            peer.sendall(f"GET /peer?of={quote(seen[-1])} HTTP/1.1\r\nHost: peer\r\n\r\n".encode())
-            return 200, peer.recv(1000).decode()[:12]
+        try:
+            with socket.create_connection((PEER, 7000), timeout=4) as peer:
+                peer.sendall(f"GET /peer?of={quote(seen[-1])} HTTP/1.1\r\nHost: peer\r\n\r\n".encode())
+                return 200, peer.recv(1000).decode()[:12] or "nothing"
+        except OSError:
+            return 200, "nothing"
     if path.endswith("/session"):
         return 200, json.dumps({"seen": seen})
     if method == "GET":

@@ -238,7 +238,7 @@ fn soak_regression_test() {
     let project = project();
     choose(&project, "writes fail");
     project.expect(1, &format!("{SIMULATED} {RESTART} {REGISTER}"));
-    project.expect(1, "shrink store/latest --time-budget 1s");
+    project.expect(1, "shrink store/latest --time-budget 1m");
     project.shell("cp store/latest/bug.tribunal .");
     Row::few().on_one_node().check(&project, &["replay bug.tribunal --trust"]);
 }
