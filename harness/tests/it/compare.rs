@@ -95,6 +95,14 @@ fn soak_a_drift_breaks_the_lease_of_a_server() {
 }
 
 #[test]
+fn a_cluster_that_elects_no_leader_is_down_but_not_unsafe() {
+    let store = TempDir::new().unwrap();
+    let options = "--environment three-regions --scenarios leader-crash --runs 1 --rate 10";
+    let cell = &compare(&format!("raft:election_timeout=50ms {options}"), store.path())[0][0];
+    assert_eq!(cell["aimed"]["unreplicated-write"], "unknown", "{cell}");
+}
+
+#[test]
 fn an_axis_that_cannot_act_on_a_system_is_refused() {
     let store = TempDir::new().unwrap();
     let refused = run_line("compare raft --on local --axis sync=1ms,5ms", store.path());

@@ -232,3 +232,13 @@ fn a_step_whose_command_fails_has_not_happened() {
         assert_eq!(course(&project)["stuck"]["line"].as_u64(), stuck_line, "{steps}");
     }
 }
+
+/// The leader drops the commands that the follower has missed, and the last write needs that follower.
+#[test]
+fn a_follower_of_multipaxos_catches_up_from_a_snapshot() {
+    let steps = "nodes 3\nload\nold = leader\nlagging = one except old\nkill:lagging\nwait 6s\nrepair\n\
+                 wait 500ms\nkill:old\nwait write\n";
+    let project = Project::with(&[("lag.scenario", steps)]);
+    let load = "--workload set --rate 1500 --retry --concurrency 60";
+    project.expect(0, &format!("test multipaxos --on sim --seed 1 {load} --scenario lag.scenario"));
+}

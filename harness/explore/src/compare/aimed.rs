@@ -6,7 +6,9 @@
 use super::load::is_coordinated_by_key;
 use super::plan::PreparedColumn;
 use super::scenario::LEADER_IN_MINORITY;
-use runner::run::Test;
+use checkers::{Report, Verdict};
+use runner::check::stalls;
+use runner::run::{RunResult, Test};
 use runner::spec::environment::Environment;
 use runner::spec::faults::has_elected_leaders;
 use runner::spec::scenario::{Source, classics};
@@ -56,10 +58,11 @@ pub fn tests(row: &str, prepared: &PreparedColumn) -> Vec<TestSpec> {
         sources.push(Source { file: "participant-cut-off.scenario".into(), text });
     }
     if let Some(rate) = clock_rate_of_server(prepared) {
-        let first_write = "old: write x -> ok\n";
-        let with_drift = format!("{first_write}clock:drift={rate}:old\n");
+        // A slow clock delays the heartbeats, so an earlier drift could end the leadership before the cut.
+        let cut = "partition:isolate:old\n";
+        let with_drift = format!("clock:drift={rate}:old &\nold: read x -> ok\n{cut}");
         for source in sources.iter_mut().filter(|source| !source.text.contains("clock:")) {
-            source.text = source.text.replacen(first_write, &with_drift, 1);
+            source.text = source.text.replacen(cut, &with_drift, 1);
         }
     }
 
@@ -71,8 +74,18 @@ pub fn tests(row: &str, prepared: &PreparedColumn) -> Vec<TestSpec> {
 /// server. Only the simulator can slow a monotonic clock.
 pub fn clock_rate_of_server(prepared: &PreparedColumn) -> Option<f64> {
     let drift = Environment::of(&prepared.spec).ok()??.drift();
-    let is_slowed = drift > 0 && prepared.spec.has_simulated_servers() && !prepared.column.is_protocol();
+    let is_slowed = drift > 0 && prepared.has_simulated_servers();
     is_slowed.then(|| f64::from(1000 - drift) / 1000.0)
+}
+
+/// Returns the verdict of an aimed run on the safety of its system. A system that is only stuck has shown
+/// nothing, and the runs with load measure its outage.
+pub fn verdict(result: &RunResult) -> Verdict {
+    let of_report = |report: &Report| match report.verdict {
+        Verdict::Invalid if report.checker == stalls::NAME => Verdict::Unknown,
+        verdict => verdict,
+    };
+    result.analysis.reports.iter().map(of_report).max().unwrap_or(Verdict::Unknown)
 }
 
 /// Returns whether a test is one of [`tests`].

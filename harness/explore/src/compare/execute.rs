@@ -137,7 +137,8 @@ impl Cell {
                 }
             };
 
-            let is_invalid = result.verdict() == Verdict::Invalid;
+            let verdict = if is_aimed { aimed::verdict(&result) } else { result.verdict() };
+            let is_invalid = verdict == Verdict::Invalid;
             let failure = result.failure.take();
             let is_complete = result.history.began(Phase::Done).is_some();
             match &failure {
@@ -173,7 +174,6 @@ impl Cell {
             }
             let mut is_example = false;
             if is_measured || is_invalid {
-                let verdict = result.verdict();
                 self.verdicts.push(verdict);
                 is_example = example.as_ref().is_none_or(|example| example.is_better_than(verdict, served));
             }
@@ -210,7 +210,7 @@ impl Cell {
         let source = result.test.spec.scenario.as_ref();
         let name = source.and_then(|source| source.file.file_stem()).unwrap_or_default();
         let worst = self.aimed.entry(name.to_string_lossy().into_owned()).or_insert(Verdict::Valid);
-        *worst = result.verdict().max(*worst);
+        *worst = aimed::verdict(result).max(*worst);
         if let Some((metric, count)) = damage::lost(result) {
             self.measured.values.entry(metric).or_default().push(count);
         }

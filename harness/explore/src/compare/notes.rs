@@ -47,7 +47,7 @@ pub fn conditions(
         }
     }
     for prepared in columns.iter().filter(|prepared| !prepared.has_simulated_hardware()) {
-        let of_servers = if prepared.spec.on.properties().is_simulated {
+        let of_servers = if prepared.has_simulated_servers() {
             " For servers, computing takes no time, and each seed draws the delays of messages and syncs."
         } else {
             " Servers have the processors, disks and network of their hosts."

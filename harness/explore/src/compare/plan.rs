@@ -53,6 +53,12 @@ pub(super) struct PreparedColumn {
     pub file: TestFile,
 }
 
+impl PreparedColumn {
+    pub fn has_simulated_servers(&self) -> bool {
+        self.file.target == "sim" && !self.column.is_protocol()
+    }
+}
+
 /// The columns and the rows of a comparison.
 pub struct Matrix {
     axis: Option<Axis>,
@@ -212,9 +218,9 @@ fn check_effect(axis: &Axis, columns: &[PreparedColumn], rows: &[Scenario]) -> R
     let is_of_environment = |prepared: &&PreparedColumn| {
         prepared.column.options.iter().any(|[flag, value]| flag == "--environment" && *value == item)
     };
-    for PreparedColumn { column, spec, .. } in columns.iter().filter(is_of_environment) {
+    for prepared @ PreparedColumn { column, spec, .. } in columns.iter().filter(is_of_environment) {
         let is_aimed = axis.name == "drift"
-            && spec.has_simulated_servers()
+            && prepared.has_simulated_servers()
             && rows.iter().any(|row| row.name == scenario::LEADER_IN_MINORITY);
         if let Some(why) = stated.without_effect(spec, &column.system).filter(|_| !is_aimed) {
             let advice = "A drift acts on a server with --on sim --scenarios leader-in-minority. Write another \

@@ -1,8 +1,9 @@
 //! The classic scenarios of a sweep. They run beside the tests of its seeds, and change none of those.
 //!
 //! A sweep runs each classic scenario that applies, the long ones last. Further runs are those of the
-//! variations, and then of all scenarios again with the next seed. Unless only its time budget ends the sweep,
-//! each test of a seed allows a fixed number of them, so that a sweep has the same runs on each machine.
+//! variations, and then of all scenarios again with the next seed. Unless only its time budget ends the
+//! sweep, each test of a seed allows a fixed number of them, so that a sweep has the same runs on each
+//! machine.
 //!
 //! Each classic scenario is a promise of the sweep, so it must come about with one of its seeds. A variation
 //! counts only if it fails.

@@ -4,10 +4,10 @@
 //! have none, or only an error.
 //!
 //! The plan of a sweep lists its tests as command lines. A *combination* is such a command line without its
-//! seed. Besides the tests of its seeds, a sweep has other *parts*, such as classic scenarios, which share its
-//! time (`shares.rs`). Threads take runs until none is left or a limit is reached (`schedule.rs`). A *search*
-//! is a sweep whose only tests get faults at chosen places in the code (`guided.rs`). Afterwards, [`findings`]
-//! groups the failed tests by their probable cause.
+//! seed. Besides the tests of its seeds, a sweep has other *parts*, such as classic scenarios, which share
+//! its time (`shares.rs`). Threads take runs until none is left or a limit is reached (`schedule.rs`). A
+//! *search* is a sweep whose only tests get faults at chosen places in the code (`guided.rs`). Afterwards,
+//! [`findings`] groups the failed tests by their probable cause.
 //!
 //! The plan also lists the promises of the sweep (`guarantees.rs`), and [`promises`] decides them. The sweep
 //! adds runs for those that its seeds leave open (`added.rs`).

@@ -92,8 +92,8 @@ impl<'r> Report<'r> {
         )
     }
 
-    /// Counts the runs that the sweep has added: those of classic scenarios, and all others. Returns a label and
-    /// a text for each of the two that it has.
+    /// Counts the runs that the sweep has added: those of classic scenarios, and all others. Returns a label
+    /// and a text for each of the two that it has.
     fn counts_of_added(&self) -> Vec<(&'static str, String)> {
         let (scenarios, plain): (Vec<_>, Vec<_>) =
             self.results.iter().filter(|line| !line.is_of_seed()).partition(|line| line.classic.is_some());

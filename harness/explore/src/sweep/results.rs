@@ -62,8 +62,8 @@ pub struct TestLine {
     /// The classic scenario or its variation, if the sweep has added this run to the tests of its seeds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub classic: Option<String>,
-    /// Whether it is another run that the sweep has added to the tests of its seeds, such as the plain test of
-    /// a guarantee.
+    /// Whether it is another run that the sweep has added to the tests of its seeds, such as the plain test
+    /// of a guarantee.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_added: bool,
     /// Whether that run counts only if it fails, as those of a search within a sweep do.

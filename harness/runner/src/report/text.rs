@@ -340,7 +340,8 @@ fn push_failed_suite(page: &mut String, first: &Failure<'_>, anomalies: &[Anomal
     for line in &first.traceback {
         let _ = writeln!(page, "{line}");
     }
-    if !first.requests.is_empty() {
+    let unreadable = linux::net::Reception::Unreadable.to_string();
+    if first.requests.iter().any(|line| !line.contains(&unreadable)) {
         let _ = writeln!(page, "  Its last requests:\n{}", first.requests.join("\n"));
     }
     for line in &first.logs {

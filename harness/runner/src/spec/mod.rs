@@ -328,7 +328,8 @@ impl TestSpec {
         self.rate != DEFAULT_RATE || self.chosen_defaults.rate
     }
 
-    /// Returns whether its nodes are servers in the simulator. The target must have been fitted to the system.
+    /// Returns whether its nodes are servers in the simulator. The target must have been fitted to the
+    /// system.
     pub fn has_simulated_servers(&self) -> bool {
         self.on.properties().disks == Disks::Traced && !self.on.properties().is_simulated
     }

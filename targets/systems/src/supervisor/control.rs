@@ -1,6 +1,6 @@
 //! The control port of a supervisor. Each connection first gets a line with the status of the node. The
-//! harness may then send one [`ControlRequest`], as a line of JSON. In the simulator it may instead send empty
-//! lines, each of which gets the status again.
+//! harness may then send one [`ControlRequest`], as a line of JSON. In the simulator it may instead send
+//! empty lines, each of which gets the status again.
 
 use super::SupervisorStatus;
 use super::members::Administrator;

@@ -1,15 +1,15 @@
 //! The answer of a comparison: a few sentences that are computed from its cells.
 //!
 //! They say where safety ends, who stays down or blocks, and which column is best at what. A lead counts
-//! only if it exceeds the variation between runs.
+//! only if each run of one column is better than each run of the other.
 
-use super::matrix::{HEALTHY_PERCENT, is_clearly_below, row_of_costs};
+use super::matrix::{HEALTHY_PERCENT, MIN_LEAD, row_of_costs};
 use super::table::number;
 use crate::compare::measure::{Metric, Spread};
 use crate::compare::scenario::{NO_FAULT, RANDOM};
 use crate::compare::{Cell, Comparison, Row};
 use checkers::Verdict;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The costs by which columns are ranked, each with its name and its unit.
 const COSTS: [(Metric, &str, &str); 5] = [
@@ -94,7 +94,28 @@ struct Answer<'c> {
 
 impl Answer<'_> {
     fn listed(&self, columns: &[usize]) -> String {
-        listed(&columns.iter().map(|column| self.names[*column].as_str()).collect::<Vec<_>>())
+        let Some(axis) = &self.comparison.axis else {
+            return listed(&columns.iter().map(|column| self.names[*column].as_str()).collect::<Vec<_>>());
+        };
+        // Each system is named once, with its values unless it has all of them.
+        let mut values: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
+        for column in columns {
+            values.entry(column / axis.values.len()).or_default().insert(column % axis.values.len());
+        }
+        let headings = self.comparison.column_names();
+        let mut systems = Vec::new();
+        for (system, indexes) in values {
+            let name = axis.system_of(&headings[system * axis.values.len()]);
+            let own = listed(&indexes.iter().map(|index| axis.values[*index].as_str()).collect::<Vec<_>>());
+            systems.push(if indexes.len() == axis.values.len() {
+                name.to_owned()
+            } else if headings.len() == axis.values.len() {
+                format!("{} {own}", axis.name)
+            } else {
+                format!("{name} with {} {own}", axis.name)
+            });
+        }
+        systems.join(", and ")
     }
 
     /// Says which columns have a property in which rows. Columns with the same rows share a sentence.
@@ -232,7 +253,7 @@ impl Answer<'_> {
             return None;
         }
 
-        let best = ranked.iter().filter(|(_, spread)| !is_clearly_below(&lowest, spread));
+        let best = ranked.iter().filter(|(_, spread)| lowest.most >= (1.0 - MIN_LEAD) * spread.least);
         let best: Vec<usize> = best.map(|(column, _)| *column).collect();
         let [low, high] = [lowest, highest].map(|spread| number(spread.median));
         if ranked.len() == 1 {
@@ -240,7 +261,12 @@ impl Answer<'_> {
         }
         if best.contains(&worst) {
             let range = if low == high { low } else { format!("{low} to {high}") };
-            return Some(format!("{subject} is {range}{unit}, and no difference exceeds the noise."));
+            let named = if best.len() < self.names.len() {
+                format!(" with {}", self.listed(&best))
+            } else {
+                String::new()
+            };
+            return Some(format!("{subject} is {range}{unit}{named}, and no difference exceeds the noise."));
         }
         let factor = highest.median / lowest.median;
         let times = if factor.is_finite() { format!(", {factor:.1} times as much") } else { String::new() };

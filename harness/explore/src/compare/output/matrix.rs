@@ -21,7 +21,7 @@ const SLOWER: f64 = 4.0;
 /// Fewer runs do not show the noise, so no column counts as the best.
 const MIN_RUNS: usize = 3;
 /// The share of the next lowest cost by which the best column must lead.
-const MIN_LEAD: f64 = 0.05;
+pub const MIN_LEAD: f64 = 0.05;
 
 /// Durations nearly agree if their range is at most this share of their median, or at most `AGREEING_MS`.
 const AGREEING_SHARE: f64 = 0.15;
@@ -257,7 +257,7 @@ fn clear_minimum(columns: &[&[f64]]) -> Option<usize> {
 }
 
 /// Returns whether the gap between two columns is larger than the variation of either.
-pub fn is_clearly_below(lower: &Spread, higher: &Spread) -> bool {
+fn is_clearly_below(lower: &Spread, higher: &Spread) -> bool {
     let noise = (lower.most - lower.least).max(higher.most - higher.least);
     higher.least - lower.most > noise.max(MIN_LEAD * higher.least)
 }
