@@ -115,8 +115,7 @@ fn soak_go() {
         project.write(&format!("{package}/shop_test.go"), &GO.replace("PACKAGE", package));
     }
     let go = "env GOTELEMETRY=off GOTOOLCHAIN=local CGO_ENABLED=0 go test -count=1";
-    check(&project, &format!("{go} ./..."), &ALL[..2]);
-    check(&project, &format!("{go} -v ./..."), &ALL[1..]);
+    check(&project, &format!("{go} -json ./..."), &ALL);
 }
 
 #[test]
