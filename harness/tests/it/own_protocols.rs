@@ -40,8 +40,8 @@ fn a_sound_two_phase_commit_passes_with_records_and_without() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and Python"]
-fn mistakes_in_two_phase_commit_are_named_with_their_transaction() {
+#[ignore = "soak: takes minutes, and needs ptrace, namespaces and Python"]
+fn soak_mistakes_in_two_phase_commit_are_named_with_their_transaction() {
     let project = two_phase_commit();
     for (options, checker, anomaly) in [
         ("--scenario coordinator-forgets --set mistake=decision-forgotten", "atomicity", "AC1"),
@@ -106,8 +106,8 @@ fn wrong_records_of_a_sound_system_give_no_verdict() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and a C compiler"]
-fn a_raft_with_two_leaders_in_a_term_fails_the_workload_election() {
+#[ignore = "soak: takes minutes, and needs ptrace, namespaces and a C compiler"]
+fn soak_a_raft_with_two_leaders_in_a_term_fails_the_workload_election() {
     let project = Project::raft_in_c();
     let raft = format!("{EXAMPLES}/mistakes/raft");
     let test = "test raft.toml --on sim -w election --expect all --rate 100 --time-limit 6s --nemesis kill \

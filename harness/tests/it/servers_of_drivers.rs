@@ -32,8 +32,8 @@ server_reset_query_always = 1
 "#;
 
 #[test]
-#[ignore = "real: needs root, PostgreSQL, PgBouncer, ptrace and namespaces"]
-fn each_transaction_has_its_isolation_level_behind_pgbouncer() {
+#[ignore = "soak: takes minutes, and needs root, PostgreSQL, PgBouncer, ptrace and namespaces"]
+fn soak_each_transaction_has_its_isolation_level_behind_pgbouncer() {
     let project = Project::open_to_all();
     project.write("pooled.toml", POOLED);
     let test =
