@@ -265,6 +265,8 @@ impl Evidence {
 
         // Add the request to its space. A login without a space serves all spaces.
         let Request { step, role, space: name, sent, .. } = request;
+        let answer =
+            answer.map(|answer| if role == Role::Setup { without_renewals(answer, &sent) } else { answer });
         let sent = if role == Role::Subject { Some(Box::new(sent)) } else { None };
         let write = answer.map(|answer| Write { step, sent, node, answer, event });
         let Some(space) = self.spaces.get_mut(&name) else {
@@ -393,5 +395,32 @@ impl Evidence {
     pub(super) fn twins<'e>(&'e self, space: &'e Space) -> impl Iterator<Item = &'e Space> {
         self.serial_spaces(space)
             .filter(|other| are_alike(&other.setup, &space.setup) && other.look_after(Wait::None).is_some())
+    }
+}
+
+/// Removes the cookies that an answer only sets again, as a server does to prolong a session. They belong to
+/// the login, and must not outlast it in the space of the request.
+fn without_renewals(answer: Answer, sent: &super::Sent) -> Answer {
+    let earlier: Vec<&str> = sent.headers.get("cookie").map_or(Vec::new(), |line| line.split("; ").collect());
+    let cookies = answer.cookie.iter().flat_map(|line| line.split("; "));
+    let new: Vec<&str> = cookies.filter(|cookie| !earlier.contains(cookie)).collect();
+    let cookie = (!new.is_empty()).then(|| new.join("; "));
+    Answer { cookie, ..answer }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cookie_that_is_only_prolonged_stays_with_its_login() {
+        let mut sent = crate::own_model::Sent::default();
+        sent.headers.insert("cookie".to_owned(), "session=a; theme=dark".to_owned());
+        for (set, kept) in
+            [("session=a", None), ("session=a; cart=7", Some("cart=7")), ("session=b", Some("session=b"))]
+        {
+            let answer = Answer { cookie: Some(set.to_owned()), ..Answer::default() };
+            assert_eq!(without_renewals(answer, &sent).cookie.as_deref(), kept);
+        }
     }
 }
