@@ -1,7 +1,8 @@
 //! The single failed requests that a sweep tries for a test suite in the simulator, as `tribunal steps` does.
 //!
 //! A first run lists the requests between the nodes while the suite runs once. Each failure of each request
-//! is then due, with the same seed. Such a run counts only if it fails.
+//! is then due, with the same seed. One further run for each role kills only its nodes, because random faults
+//! rarely take one service away just when another needs it. All these runs count only if they fail.
 
 use super::plan::Specs;
 use super::results::{TestLine, as_recorded, combination};
@@ -9,9 +10,9 @@ use super::{NumberedTest, Sweep};
 use crate::Conclusion;
 use crate::steps::TIME_LIMIT;
 use runner::check::promises::{Promises, Standing};
-use runner::spec::TestSpec;
 use runner::spec::command::{value_of, with_option, without_option};
 use runner::spec::faults::steps::NONE;
+use runner::spec::{Faults, TestSpec};
 use std::collections::{BTreeSet, VecDeque};
 
 /// The numbers of these runs begin here, between those of interruptions and those of a search.
@@ -19,6 +20,7 @@ pub(super) const FIRST_NUMBER: usize = 1_500_000_000;
 /// How many of them a sweep without a time budget has for each test of a seed.
 const RUNS_PER_TEST: usize = 3;
 const STEP: &str = "--step";
+const NEMESIS: &str = "--nemesis";
 
 /// The runs that a sweep has before it.
 #[derive(Default)]
@@ -44,19 +46,45 @@ fn has_steps(spec: &TestSpec) -> bool {
     TestSpec { swarm: false, on: spec.on.clone().for_system(&system), ..spec.clone() }.can_have_steps()
 }
 
-/// Returns the arguments of a combination for one value of `--step`.
-fn words_with_step(combination: &[String], step: &str) -> Vec<String> {
-    let mut words = without_option(&without_option(combination, "--expect"), "--time-limit");
+/// Returns the faults that each kill the nodes of one role, unless the system does not tolerate them.
+fn outages(spec: &TestSpec) -> Vec<String> {
+    let Ok(system) = runner::spec::setup::system(spec) else { return Vec::new() };
+    let listed = system.survives();
+    let is_tolerated = listed.is_empty() || listed.split(',').any(|fault| fault == "kill");
+    if !is_tolerated || spec.faults != Faults::Default {
+        return Vec::new();
+    }
+    system.application().roles.iter().map(|(role, _)| format!("kill:{role}")).collect()
+}
+
+/// Returns the arguments of a combination with one fault in place of its swarm.
+fn words_with_fault(combination: &[String], fault: &str) -> Vec<String> {
+    with_option(&without_swarm(combination), NEMESIS, fault)
+}
+
+fn without_swarm(combination: &[String]) -> Vec<String> {
+    let mut words = combination.to_vec();
     if let Some(swarm) = words.iter().position(|word| word == "--swarm") {
         words.remove(swarm);
     }
+    words
+}
+
+/// Returns the arguments of a combination for one value of `--step`.
+fn words_with_step(combination: &[String], step: &str) -> Vec<String> {
+    let words = without_option(&without_option(&without_swarm(combination), "--expect"), "--time-limit");
     let words = with_option(&words, "--time-limit", &format!("{}s", TIME_LIMIT.as_secs()));
     with_option(&words, STEP, step)
 }
 
 /// Returns the test with these arguments, if it is one of these runs.
 pub(super) fn spec_of(test: &[String], specs: &Specs) -> Option<TestSpec> {
-    let step = value_of(test, STEP)?;
+    let Some(step) = value_of(test, STEP) else {
+        let fault = value_of(test, NEMESIS)?;
+        let (_, spec) =
+            specs.iter().find(|(words, _)| words_with_fault(words, fault) == combination(test))?;
+        return Some(TestSpec { swarm: false, faults: Faults::List(fault.to_owned()), ..spec.clone().ok()? });
+    };
     let (_, spec) = specs.iter().find(|(words, _)| words_with_step(words, step) == combination(test))?;
     let spec = spec.clone().ok()?;
     Some(TestSpec {
@@ -84,11 +112,20 @@ impl Queue {
         };
         let seed = ["--seed".to_owned(), plan.seeds().map_or(1, |seeds| *seeds.start()).to_string()];
         let with_steps = sweep.specs.iter().filter(|(_, spec)| spec.as_ref().is_ok_and(has_steps));
-        let listings: Vec<_> =
-            with_steps.map(|(words, _)| [&words_with_step(words, NONE)[..], &seed].concat()).collect();
+        let listings: Vec<_> = with_steps
+            .clone()
+            .map(|(words, _)| [&words_with_step(words, NONE)[..], &seed].concat())
+            .collect();
+        let mut kills = Vec::new();
+        for (words, spec) in with_steps {
+            for fault in spec.iter().flat_map(outages) {
+                kills.push([&words_with_fault(words, &fault)[..], &seed].concat());
+            }
+        }
+        let kills = kills.into_iter().skip(plan.shard.0 as usize).step_by(plan.shard.1 as usize);
 
         let mut queue = Queue {
-            due: listings.iter().cloned().collect(),
+            due: listings.iter().cloned().chain(kills).collect(),
             done: earlier.iter().filter(|line| !line.is_error()).map(|line| line.test.clone()).collect(),
             taken: 0,
             allowed: if plan.is_endless() { usize::MAX } else { RUNS_PER_TEST * sweep.first_added },

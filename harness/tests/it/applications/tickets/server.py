@@ -33,8 +33,8 @@ def ask_ledger(method, path):
         response = connection.getresponse()
         body = response.read()
     except (OSError, http.client.HTTPException) as error:
-        # Bug pool: a failed request keeps its place in the pool.
-        if "pool" not in BUGS:
+        # Bug pool: a refused connection keeps its place in the pool.
+        if "pool" not in BUGS or not isinstance(error, ConnectionRefusedError):
             pool.release()
         raise OSError from error
     finally:
