@@ -114,6 +114,17 @@ impl<'h> MeasuredRun<'h> {
         longest
     }
 
+    /// Returns a remark if most operations after the main phase did not succeed, because the longest outage
+    /// does not show them.
+    fn failures_after_main_phase(&self) -> Option<String> {
+        let later = self.history.ops().filter(|op| self.time(op.invoked) >= self.end);
+        let (ok, failed): (Vec<_>, Vec<_>) = later.partition(|op| op.outcome.is_ok());
+        let all = ok.len() + failed.len();
+        let has_later_phase = self.history.began(Phase::Final).is_some();
+        (has_later_phase && failed.len() > ok.len().max(1))
+            .then(|| format!("; after the main phase, {} of {all} operations did not succeed", failed.len()))
+    }
+
     /// Lists the faults that were in force at some instant of the gap.
     fn faults_during(&self, gap: Outage) -> String {
         let spans = fault_spans(self.history);
@@ -260,7 +271,8 @@ impl Checker for Availability {
             gap.to,
             run.faults_during(gap)
         );
-        let mut report = Report::valid(self.name(), format!("longest outage: {gap_text}"));
+        let later = run.failures_after_main_phase().unwrap_or_default();
+        let mut report = Report::valid(self.name(), format!("longest outage: {gap_text}{later}"));
         report = measure_outcomes(report, &run).measure("longest outage", gap_text);
         for (kind, latencies) in run.latencies() {
             let [p50, p99, max] = [0.5, 0.99, 1.0]
@@ -293,6 +305,22 @@ mod tests {
 
     fn measured(history: &History) -> BTreeMap<String, String> {
         Availability.report(history).measures.into_iter().collect()
+    }
+
+    #[test]
+    fn a_short_outage_does_not_hide_that_the_last_operations_failed() {
+        let timeout = |process| Event::Complete {
+            process: ProcessId(process),
+            outcome: Outcome::Unknown(UnknownReason::Timeout),
+        };
+        let summary = |last: &dyn Fn(u32) -> Event| {
+            let mut events = vec![(0, Event::Phase(Phase::Main)), (1, read(0)), (2, ok(0))];
+            events.push((3, Event::Phase(Phase::Final)));
+            events.extend([(4, read(1)), (5, last(1)), (6, read(2)), (7, last(2))]);
+            Availability.report(&at_millis(events)).summary
+        };
+        assert!(summary(&timeout).ends_with("; after the main phase, 2 of 2 operations did not succeed"));
+        assert!(!summary(&ok).contains("after the main phase"));
     }
 
     /// One success at 100 ms; a kill at 200 ms while a call is under way that then succeeds; a call that

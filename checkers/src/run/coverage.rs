@@ -41,14 +41,18 @@ const ENDED_EARLY: &str = "the run ended early (let it finish)";
 /// The number of characters of a failure that a report shows.
 const FAILURE_LENGTH: usize = 200;
 
-/// Describes how most of the `selected` operations that did not succeed ended; `None` if all succeeded.
+/// Describes how most of the `selected` operations that did not succeed ended; `None` if all succeeded. The
+/// second commonest way is named too, because the refusals of followers outnumber the error of their leader.
 pub(super) fn commonest_failure(history: &History, selected: impl Fn(&Call) -> bool) -> Option<String> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for op in history.ops().filter(|op| !op.outcome.is_ok() && selected(op.call)) {
         *counts.entry(op.outcome.to_string().chars().take(FAILURE_LENGTH).collect()).or_default() += 1;
     }
-    let (failure, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
-    Some(format!("{count} ended with {failure:?}"))
+    let mut counts: Vec<(String, usize)> = counts.into_iter().collect();
+    counts.sort_by_key(|(_, count)| *count);
+    let (failure, count) = counts.pop()?;
+    let second = counts.pop().map(|(failure, count)| format!(", and {count} with {failure:?}"));
+    Some(format!("{count} ended with {failure:?}{}", second.unwrap_or_default()))
 }
 
 /// Says what to do if too few operations succeeded, of this kind or of any kind. Begins with a space.

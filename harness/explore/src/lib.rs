@@ -40,7 +40,7 @@ impl Listener for Silent {}
 pub fn verdict_line(promises: &Promises) -> String {
     let lines = promises.lines();
     let mut counts = Vec::new();
-    for label in ["held", "violated", "not tested", LEFT_OUT] {
+    for label in ["valid", "invalid", "not tested", LEFT_OUT] {
         let count = lines.iter().filter(|(other, _)| *other == label).count();
         if count > 0 {
             counts.push(format!("{count} {label}"));

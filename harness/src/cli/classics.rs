@@ -3,7 +3,7 @@
 use super::args::{TargetName, TestArgs};
 use super::exit::Exit;
 use super::terminal::{self, Terminal, github, signals};
-use super::test;
+use super::{junit, test};
 use checkers::Verdict;
 use cluster::HarnessError;
 use explore::classics::{self, Classics, ScenarioResult, Status};
@@ -27,6 +27,7 @@ pub fn run(args: TestArgs) -> Result<Exit, HarnessError> {
         terminal::warn(&format!("--on auto chose local: {why}"));
     }
     let subject = format!("{} on {}", spec.system, spec.on.name());
+    let store = spec.store.clone();
     let scenarios = Classics::prepare(spec)?;
     if !quiet {
         terminal::print(&format!("classic scenarios of {subject}, from seed {}\n", scenarios.seed));
@@ -48,15 +49,15 @@ pub fn run(args: TestArgs) -> Result<Exit, HarnessError> {
     let written = scenarios.write_junit(&results);
     if !quiet || verdict != Verdict::Valid {
         terminal::print(&summary(&results));
-        if let Ok(file) = &written {
-            terminal::print(&format!("JUnit: {}\n", file.display()));
-        }
     }
     annotate(&results);
 
     // An anomaly decides the exit code even if the results cannot be written.
-    let exit = Exit::from(verdict);
-    Ok(written.map_or_else(|error| exit.max(terminal::fail(&error, Exit::Harness)), |_| exit))
+    let published = match written {
+        Ok(file) => junit::publish(&store, junit::TEST, &file),
+        Err(error) => terminal::fail(&error, Exit::Harness),
+    };
+    Ok(Exit::from(verdict).max(published))
 }
 
 /// Chooses the simulator if the target is open and the system can run there.
@@ -70,8 +71,8 @@ fn preferring_simulator(args: TestArgs) -> TestArgs {
 
 fn label(status: Status) -> &'static str {
     match status {
-        Status::Passed => "passed",
-        Status::Failed => "FAILED",
+        Status::Passed => "valid",
+        Status::Failed => "INVALID",
         Status::NotTested => "not tested",
         Status::LeftOut => "left out",
     }

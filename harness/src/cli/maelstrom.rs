@@ -70,7 +70,7 @@ fn run_one(args: &MaelstromArgs, spec: TestSpec, auto_reason: Option<&str>) -> R
     if args.log_net_send || args.log_net_recv {
         print_messages(args, &result);
     }
-    Ok(test::publish(result, false))
+    Ok(test::publish_as_latest(result, false))
 }
 
 fn print_node_logs(run: &RunResult) {

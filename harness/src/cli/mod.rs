@@ -14,6 +14,7 @@ mod doctor;
 mod execute;
 pub mod exit;
 mod generate;
+mod junit;
 mod life_cycle_check;
 mod list;
 mod maelstrom;

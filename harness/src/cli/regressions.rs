@@ -92,7 +92,7 @@ impl Outcome {
             Status::Fixed { .. } if code.is_outdated() => {
                 Outcome::undecided("the anomaly did not occur, but today's code was not run".to_owned())
             }
-            Status::Fixed { evidence, .. } => Outcome::new(Standing::Held(evidence)),
+            Status::Fixed { evidence, .. } => Outcome::new(Standing::Held(format!("fixed: {evidence}"))),
             Status::Undecided(why) => Outcome::undecided(format!("the anomaly did not occur, but {why}")),
             Status::Failed { mut run, longer_by } => {
                 if let Err(error) = run.write() {
@@ -128,6 +128,16 @@ impl Outcome {
         Outcome { failed, ..Outcome::new(Standing::Violated(text)) }
     }
 
+    /// Returns the word for the outcome in the terminal.
+    fn label(&self) -> &'static str {
+        match self.standing {
+            Standing::Violated(_) => "INVALID",
+            _ if self.is_error => "error",
+            _ => self.standing.label(),
+        }
+    }
+
+    /// Returns the word for the outcome in `--json`.
     fn status(&self) -> &'static str {
         match self.standing {
             Standing::Held(_) => "fixed",
@@ -145,7 +155,7 @@ impl Outcome {
     fn print(&self, file: &str) {
         let status = self.status();
         let text = self.standing.reason();
-        terminal::print(&format!("{:12}{file}: {text}\n", status.to_uppercase()));
+        terminal::print(&format!("{:12}{file}: {text}\n", self.label()));
         let run = self.failed.as_ref().map(|(run, _)| run.display().to_string());
         terminal::data(|| json!({"file": file, "regression": {"status": status, "text": text, "run": run}}));
     }
@@ -189,17 +199,18 @@ fn conclude(outcomes: &[(String, Outcome)], store: &Path) -> Result<Exit, Failur
         list.add(file, outcome.standing.clone());
     }
 
-    let [fixed, failed, undecided, errors] = ["fixed", "failed", "undecided", "error"]
-        .map(|status| outcomes.iter().filter(|(_, outcome)| outcome.status() == status).count());
+    let [valid, invalid, untested, errors] = ["valid", "INVALID", "not tested", "error"]
+        .map(|label| outcomes.iter().filter(|(_, outcome)| outcome.label() == label).count());
     let counts = format!(
-        "{}: {fixed} fixed, {failed} failed, {undecided} undecided, {}",
+        "{}: {valid} valid, {invalid} invalid, {untested} not tested, {}",
         counted(outcomes.len(), "bug", "bugs"),
         counted(errors, "error", "errors")
     );
     let summary = format!(
-        "\n{counts}\njunit:      {}\npage:       {}\n",
+        "\njunit:      {}\npage:       {}\n\n{}: {counts}\n",
         store.join(REGRESSIONS.files[0]).display(),
-        store.join(REGRESSIONS.files[1]).display()
+        store.join(REGRESSIONS.files[1]).display(),
+        list.verdict().to_string().to_uppercase()
     );
     terminal::print(&summary);
     let groups = outcomes

@@ -227,7 +227,7 @@ fn publish(
     let difference = original.compare(&result);
     // An error in the search for the cause is returned only after the result has been printed.
     let cause = branches.map(|count| find_cause(replay, &result, count));
-    let exit = super::test::publish(result, false);
+    let exit = super::test::publish_as_latest(result, false);
 
     match difference.history {
         Some(HistoryMatch::Same) => terminal::print("replay:     the history is the same, event for event\n"),

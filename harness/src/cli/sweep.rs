@@ -10,11 +10,11 @@
 use super::args::of_runs::AUTO_SEEDS;
 use super::args::{CorpusArgs, MergeArgs, SweepArgs};
 use super::exit::{Exit, Failure};
-use super::recorded;
 use super::search::{self, Corpus};
 use super::sweep_plan;
 use super::terminal::sweep_progress::SweepProgress;
 use super::terminal::{self, github, signals};
+use super::{junit, recorded};
 use cluster::HarnessError;
 use explore::search::{Ledger, Record};
 use explore::sweep::findings::Triage;
@@ -36,6 +36,9 @@ use runner::store::files;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
+
+/// The name of the JUnit file in the directory of a sweep.
+const JUNIT: &str = "findings.xml";
 
 fn job_options(args: &SweepArgs) -> JobOptions {
     JobOptions {
@@ -116,6 +119,11 @@ fn refuse_ignored_test_options(args: &SweepArgs) -> Result<(), HarnessError> {
 
 /// Runs or continues a sweep. Returns the exit code for its promises.
 pub fn sweep(args: &SweepArgs, search: Option<&CorpusArgs>) -> Result<Exit, Failure> {
+    let ended = prepare_and_run(args, search);
+    ended.inspect_err(|failure| junit::publish_error(&args.store, junit::SWEEP, failure))
+}
+
+fn prepare_and_run(args: &SweepArgs, search: Option<&CorpusArgs>) -> Result<Exit, Failure> {
     let begun = Instant::now();
     terminal::start_logging();
     let args = &SweepArgs { options: sweep_plan::given_options(args), ..args.clone() };
@@ -214,6 +222,7 @@ fn run(
     if let Err(why) = triage.write(&sweep.directory) {
         terminal::warn(&format!("cannot store the findings in {directory}: {why}"));
     }
+    let exit = exit.max(publish_junit(&sweep.directory));
     let failure = failure.or(unsaved);
     let left = if plan.is_endless() { 0 } else { left };
     let missing = match (left, unfinished) {
@@ -231,6 +240,16 @@ fn run(
     match failure {
         Some(failure) => Ok(exit.max(terminal::fail(&failure, Exit::Harness))),
         None => Ok(exit),
+    }
+}
+
+/// Copies the JUnit file of a sweep into the store that has the sweep. Returns `Exit::Harness` if that fails.
+fn publish_junit(sweep: &Path) -> Exit {
+    // The user may have moved the sweep to a folder that is no store.
+    let is_in_store = sweep.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"sweep-"));
+    match sweep.parent() {
+        Some(store) if is_in_store => junit::publish(store, junit::SWEEP, &sweep.join(JUNIT)),
+        _ => Exit::Valid,
     }
 }
 
@@ -277,7 +296,7 @@ pub fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     if let Some(missing) = missing {
         terminal::warn(&missing);
     }
-    Ok(exit)
+    Ok(exit.max(publish_junit(&args.sweeps[0])))
 }
 
 /// Prints the results of a sweep, also as annotations in GitHub Actions. `parts` are the directories of its
@@ -357,7 +376,6 @@ fn relative_link(sweep: &Path, run: &Path) -> Option<String> {
 
 /// Writes the page and the files beside it, and returns the lines that name them.
 fn write_files(report: &Report<'_>, places: &str, sweep: &Path) -> std::io::Result<String> {
-    const JUNIT: &str = "findings.xml";
     const NEW: &str = "new-findings.toml";
     let page = markup::framed("Findings", &report.html(&|run| relative_link(sweep, run), places));
     let entries = report.entries();

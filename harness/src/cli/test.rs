@@ -1,15 +1,15 @@
 //! `tribunal test`: runs one test and prints its result.
 
 use super::args::{TestArgs, without_effect};
-use super::classics;
 use super::exit::{Exit, Failure};
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, github, signals};
+use super::{classics, junit};
 use checkers::Verdict;
 use cluster::HarnessError;
 use explore::shrink::needed_faults;
 use runner::check::rules;
-use runner::report::text;
+use runner::report::{results, text};
 use runner::run::{Deployed, RunResult, Test};
 use runner::spec::{TestSpec, command, setup};
 use serde_json::{Value, json};
@@ -23,19 +23,25 @@ pub fn test(args: TestArgs) -> Result<Exit, Failure> {
     }
 
     let system = args.system.clone();
+    let store = args.store.clone();
     let ended = if classics::are_requested(&args) {
         classics::run(args).map_err(Failure::usage)
     } else {
         run_one(args)
     };
-    ended.inspect_err(|failure| github::publish_error(&system, &failure.error))
+    ended.inspect_err(|failure| {
+        github::publish_error(&system, &failure.error);
+        junit::publish_error(&store, junit::TEST, failure);
+    })
 }
 
 fn run_one(args: TestArgs) -> Result<Exit, Failure> {
     let quiet = args.quiet;
+    // `steps` runs its rows in this way, and has a JUnit file of its own.
+    let is_row_of_steps = args.output.json && !args.steps.is_empty();
     let (test, auto_reason) = prepare(args).map_err(Failure::usage)?;
     let result = run(test, auto_reason.as_deref(), quiet).map_err(signals::failure_of_run)?;
-    Ok(publish(result, quiet))
+    Ok(if is_row_of_steps { publish(result, quiet) } else { publish_as_latest(result, quiet) })
 }
 
 /// Returns the prepared test, and the reason if `--on auto` chose local processes.
@@ -126,6 +132,13 @@ pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
         _ if run.failure.is_some() || written.is_err() => Exit::Harness,
         verdict => verdict.into(),
     }
+}
+
+/// Like [`publish`], for a run that is the whole result of its command.
+pub fn publish_as_latest(run: RunResult, quiet: bool) -> Exit {
+    let store = run.test.spec.store.clone();
+    let file = run.run_directory.path.join(results::JUNIT);
+    publish(run, quiet).max(junit::publish(&store, junit::TEST, &file))
 }
 
 /// Returns the result of a run for `--json`.

@@ -193,7 +193,7 @@ fn soak_a_race_has_a_script_and_becomes_a_known_finding_and_a_regression_test() 
     project.run("up board.toml --on local -- bash race.sh").assert_transcript(0, &["\"watching\": -1"]);
 
     project.shell("sed -i 's/window(\"unwatch\")/pass/' board.py");
-    assert!(project.expect(0, "replay bug.tribunal --trust").out.contains("FIXED"));
+    assert!(project.expect(0, "replay bug.tribunal --trust").out.contains("fixed: "));
 }
 
 #[test]

@@ -61,6 +61,7 @@ fn a_failed_scenario_names_the_likely_mistake_and_can_be_copied() {
     assert!(ended.err.contains(failed["likely_mistake"].as_str().unwrap()), "{}", ended.err);
     project.expect(1, &format!("check {}", failed["run"].as_str().unwrap()));
     assert!(project.shell("cat store/classic-*/junit.xml").contains("<failure message="));
+    project.shell("cmp store/classic-*/junit.xml store/test.xml");
 
     project.write("copy.scenario", &project.expect(0, &format!("show {OLD_LEADER}")).out);
     project.expect(1, &format!("test raft --on sim --scenario copy.scenario {options}"));
@@ -76,7 +77,7 @@ fn nothing_passes_without_answers_or_without_a_scenario_that_applies() {
     assert!(untested["reason"].as_str().unwrap().starts_with("line "), "{untested}");
     assert!(untested["reproduce"].to_string().contains(r#""--seed","3""#), "{untested}");
 
-    assert!(project.expect(2, "test gossip --scenario classic").out.contains("0 passed"));
+    assert!(project.expect(2, "test gossip --scenario classic").out.contains("0 valid"));
     project.expect(254, "test raft --scenario classic --nemesis kill");
 }
 

@@ -95,6 +95,15 @@ fn soak_a_drift_breaks_the_lease_of_a_server() {
 }
 
 #[test]
+#[ignore = "soak: needs ptrace, namespaces and a C compiler"]
+fn soak_a_lease_on_a_monotonic_clock_is_safe_within_its_assumed_drift_and_unsafe_at_twice_that() {
+    let project = Project::raft_in_c();
+    let options = "--on sim --rate 10 --scenarios leader-in-minority --axis drift=20%,40%";
+    let compared = project.expect(0, &format!("compare raft.toml:lease_reads=on {options}"));
+    compared.assert_out(0, &["* drift 40% is UNSAFE in leader-in-minority.", "* No run of drift 20% had"]);
+}
+
+#[test]
 fn a_cluster_that_elects_no_leader_is_down_but_not_unsafe() {
     let store = TempDir::new().unwrap();
     let options = "--environment three-regions --scenarios leader-crash --runs 1 --rate 10";

@@ -93,12 +93,12 @@ impl Stack {
         let ended = self.shell(&format!(
             "tribunal steps --compose compose.yaml --nemesis {ways} -- pytest -q test_bank.py"
         ));
-        let broken: Vec<_> = ended.out.lines().filter(|line| line.contains("BREAKS")).collect();
+        let broken: Vec<_> = ended.out.lines().filter(|line| line.contains("  INVALID: ")).collect();
         let is_charge =
             |line: &str| line.starts_with("front → ledger: POST /charges/") && line.contains(" lose-reply ");
         assert!(matches!(broken[..], [line] if is_charge(line)), "{}", ended.transcript());
         assert_eq!(
-            (ended.code, ended.out.matches("  holds").count()),
+            (ended.code, ended.out.matches("  valid").count()),
             (Some(1), held),
             "{}",
             ended.transcript()

@@ -238,7 +238,7 @@ fn soak_a_library_behind_maelstroms_protocol_gets_the_life_cycle() {
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/raft-rs");
     project.shell(&format!("cp {example}/*.* . && cargo build -q --target-dir target"));
     let test = "test raft-rs.toml -w lin-kv --seed 1 --scenario";
-    project.run(&format!("{test} classic")).assert_out(0, &["passed      hand-over "]);
+    project.run(&format!("{test} classic")).assert_out(0, &["valid       hand-over "]);
 
     // A node that installs a snapshot keeps its old registers.
     project.replace("node.rs", "self.registers = serde_json::from_slice(&snapshot.data)?;", "");

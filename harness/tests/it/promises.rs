@@ -59,3 +59,22 @@ fn a_listed_fault_that_the_target_lacks_is_no_pass() {
     }
     assert_eq!(json_file(&project.path("store/latest/test.json"))["promised"]["whole_load"], true);
 }
+
+#[test]
+fn the_store_has_the_junit_file_of_the_last_test_and_of_the_last_sweep() {
+    let project = Project::empty();
+    project.expect(254, "test raft --on sim --bug unheard-of");
+    assert!(!project.path("store").exists(), "a refused command creates no store");
+
+    let short = "raft --on sim --time-limit 1s --nemesis none";
+    project.expect(0, &format!("test {short}"));
+    project.expect(0, &format!("sweep {short} --seeds 1"));
+    project
+        .shell("cmp store/latest/junit.xml store/test.xml && cmp store/sweep-*/findings.xml store/sweep.xml");
+
+    for command in ["test", "sweep"] {
+        project.expect(254, &format!("{command} {short} --bug unheard-of"));
+        let junit = project.read(&format!("store/{command}.xml"));
+        assert!(junit.contains(r#"tests="1" failures="0" errors="1""#), "an earlier pass remains: {junit}");
+    }
+}

@@ -78,12 +78,12 @@ fn a_lost_decision_is_explained_by_its_crash_and_becomes_a_regression_test() {
     terminate(&replay);
     output.read_to_string(&mut said).unwrap();
     assert_eq!(replay.wait().unwrap().code(), Some(2), "{said}");
-    assert!(said.contains("2.tribunal: it was not run") && said.contains("2 undecided"), "{said}");
+    assert!(said.contains("2.tribunal: it was not run") && said.contains("2 not tested"), "{said}");
 
     // A damaged file neither passes nor keeps the others from running.
     project.write("bugs/broken.tribunal", "nothing");
     let summary = project.expect(255, "replay bugs --no-bug").out;
-    assert!(summary.contains("2 bugs: 1 fixed, 0 failed, 0 undecided, 1 error"), "{summary}");
+    assert!(summary.contains("2 bugs: 1 valid, 0 invalid, 0 not tested, 1 error"), "{summary}");
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn check_fixes_of_pair(project: &Project, options: &str, bug: &str) {
     project.shell("cc -g -DTIMEOUT_MS=3000 pair.c -o pair");
     project.run(&replay).assert_out(1, &["stale read", "4 s longer"]);
     project.shell("cc -g -DTIMEOUT_MS=3000 -DFIXED pair.c -o pair");
-    project.run(&replay).assert_out(0, &["FIXED", "70 s longer"]);
+    project.run(&replay).assert_out(0, &["fixed: ", "70 s longer"]);
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn soak_a_bug_is_fixed_only_if_todays_code_has_met_its_faults() {
 
     assert!(replay(1, "true").contains("code:"));
     assert!(replay(2, "sed -i s/encode/pack/ sets.c").contains("could not be applied"));
-    assert!(replay(0, "cp sets.c.sound sets.c").contains("FIXED"));
+    assert!(replay(0, "cp sets.c.sound sets.c").contains("fixed: "));
 }
 
 #[test]

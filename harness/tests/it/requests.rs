@@ -180,13 +180,13 @@ fn steps_names_the_one_request_whose_retry_is_not_idempotent() {
     let log = bank.shell("grep -rh --include=command.log given store");
     assert!(log.contains("given --api-token=") && !(log + &ended.out).contains("sesame"), "{}", ended.out);
 
-    let broken: Vec<_> = ended.out.lines().filter(|line| line.contains("BREAKS")).collect();
+    let broken: Vec<_> = ended.out.lines().filter(|line| line.contains("  INVALID: ")).collect();
     let is_charge = |line: &&str| {
         line.starts_with("front → ledger: POST /charges/")
-            && line.ends_with("lose-reply  BREAKS: nothing is charged twice")
+            && line.ends_with("lose-reply  INVALID: nothing is charged twice")
     };
     assert!(
-        matches!(&broken[..], [line] if is_charge(line)) && ended.out.matches("  holds").count() == 3,
+        matches!(&broken[..], [line] if is_charge(line)) && ended.out.matches("  valid").count() == 3,
         "{}",
         ended.transcript()
     );
@@ -200,7 +200,7 @@ fn steps_in_the_simulator_tries_pairs_and_statuses_that_follow_the_execution() {
     command.args(["--", "sh", "-c", "curl -sf -X POST http://$TRIBUNAL_HOST_FRONT:7000/7"]);
     let ended = command.result();
     let pair =
-        "; then front → ledger: POST /charges/7  status:executed=true  BREAKS: nothing is charged twice";
+        "; then front → ledger: POST /charges/7  status:executed=true  INVALID: nothing is charged twice";
     ended.assert_transcript(1, &[pair]);
     assert!(!ended.out.contains("unknown") && ended.out.contains("--step 3:request:status"), "{}", ended.out);
 }

@@ -151,6 +151,27 @@ fn a_server_shows_runs_as_soon_as_there_is_a_store() {
 }
 
 #[test]
+fn the_first_page_begins_with_the_findings_and_promises_of_all_runs() {
+    let store = TempDir::new().expect("there is a temporary directory");
+    for _ in 0..2 {
+        record(store.path());
+    }
+    assert_eq!(run(&stale_read::valid_twin(), store.path()).code, Some(0));
+
+    let (_, page) = Server::start(&store, &[]).get("/");
+
+    let (findings, rest) = page.split_once("<h2>Promises</h2>").expect("it has promises");
+    assert!(findings.contains(">2 runs<") && findings.contains("stale read</a>"), "{findings}");
+    let row = |label: &str, system: &str| {
+        let mut rows = rest.lines().filter(|row| row.contains(&format!(">{label}</span>")));
+        rows.find(|row| row.contains(system)).unwrap_or_default()
+    };
+    assert!(row("invalid", "<b>raft with the bug").contains("linearizable (2 of 2)"), "{rest}");
+    assert!(row("valid", "<b>raft</b>").contains("linearizable (1 of 1)"), "{rest}");
+    assert_eq!(row("invalid", "<b>raft</b>"), "");
+}
+
+#[test]
 fn the_runs_of_a_sweep_have_a_list_of_their_own() {
     let store = TempDir::new().expect("there is a temporary directory");
     assert_eq!(run(&stale_read::sweep(), store.path()).code, Some(1));

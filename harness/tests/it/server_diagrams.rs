@@ -67,6 +67,6 @@ fn the_bytes_of_a_server_have_no_secret_and_stay_text_in_the_page() {
 
     let data = data_of_page(&project.read("store/latest/report.html"));
     let (_, picture) = data.split_once(r#"aria-label=\"sequence diagram"#).expect("the page has the diagram");
-    let (svg, _) = picture.split_once("</svg>").expect("the picture ends");
+    let (svg, _) = picture.split_once("</figure>").expect("the picture ends");
     assert!(svg.contains("&lt;script&gt;***********") && !svg.contains("<script"), "{svg}");
 }

@@ -24,8 +24,8 @@ fn a_shrunk_run_becomes_a_scenario_that_fails_until_its_bug_is_fixed() {
     assert!(text.contains("first = leader") && text.lines().count() <= 15, "{text}");
 
     project.shell("mkdir bugs; cp store/latest/bug.scenario bugs/lost.scenario");
-    assert!(project.expect(1, "replay bugs").out.contains("FAILED"));
-    assert!(project.expect(0, "replay bugs/lost.scenario --no-bug").out.contains("FIXED"));
+    assert!(project.expect(1, "replay bugs").out.contains("INVALID     "));
+    assert!(project.expect(0, "replay bugs/lost.scenario --no-bug").out.contains("fixed: "));
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn a_scenario_whose_step_does_not_happen_is_undecided_and_one_without_a_system_i
     let steps = "n1: write x -> ok\nkill:all\nnew = leader, within 50ms\n";
     project.write("stuck.scenario", &format!("test raft --on sim --nodes 3\n{steps}"));
     let said = project.expect(2, "replay stuck.scenario").out;
-    assert!(said.contains("UNDECIDED") && said.contains("line 4"), "{said}");
+    assert!(said.contains("not tested  ") && said.contains("line 4"), "{said}");
 
     project.write("plain.scenario", OLD_LEADER);
     assert!(project.expect(255, "replay plain.scenario").out.contains("does not name its system"));
@@ -98,7 +98,7 @@ fn a_scenario_fails_if_only_a_longer_fault_shows_its_bug() {
 #[test]
 fn a_longer_fault_moves_the_deadlines_of_a_scenario() {
     let project = with_steps("", BRIEF_PARTITION);
-    project.run("replay bug.scenario").assert_out(0, &["FIXED", "70 s longer"]);
+    project.run("replay bug.scenario").assert_out(0, &["fixed: ", "70 s longer"]);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn seeds_that_take_another_course_are_named() {
     let project = with_steps("", "victim = one\nleader: write x -> ok\nkill:victim\nn1: read x -> fail");
     project
         .run("replay bug.scenario")
-        .assert_out(0, &["FIXED", " of 300 runs (seeds ", "did not come about"]);
+        .assert_out(0, &["fixed: ", " of 300 runs (seeds ", "did not come about"]);
 }
 
 #[test]

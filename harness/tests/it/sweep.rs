@@ -70,7 +70,7 @@ fn a_sweep_fails_only_for_new_findings_and_tries_a_known_one_again() {
     let known = sweep(0, "known", "--bug stale-local-reads --seeds 4-9 --fail-fast");
     assert!(file("first", "findings.xml").contains("The smallest run has "));
     assert!(
-        known.contains("6 runs: 0 valid, 0 invalid, 0 unknown, 0 errors, 6 known\n")
+        known.contains("6 runs: 0 valid, 0 invalid, 0 not tested, 0 errors, 6 known\n")
             && known.contains("<b>: still there"),
         "{known}"
     );
@@ -264,7 +264,7 @@ fn a_sweep_covers_each_guarantee_of_a_definition() {
     let project = Project::with(&[("two.toml", definition), ("two.py", TWO_WORKLOADS)]);
     let sweep = "sweep two.toml --on sim --seeds 1 --no-shrink --rate 20 --time-limit 3s";
     let held =
-        ["held:       two.toml passes the workload atomic", "held:       two.toml passes the workload set"];
+        ["valid:      two.toml passes the workload atomic", "valid:      two.toml passes the workload set"];
     project.run(sweep).assert_out(0, &held);
 
     let lossy = format!("{sweep} --nemesis none --set sets=lossy");

@@ -207,11 +207,11 @@ impl Finding {
     /// Returns the finding as a row shows it.
     pub fn text(&self) -> String {
         match self {
-            Finding::Holds => "holds".to_owned(),
-            Finding::Excused(outage) => format!("excused: {outage}"),
-            Finding::Breaks(rules) => format!("BREAKS: {}", rules.join("; ")),
-            Finding::Unknown(why) => format!("unknown: {why}"),
-            Finding::Skipped(why) => format!("skipped: {why}"),
+            Finding::Holds => "valid".to_owned(),
+            Finding::Excused(outage) => format!("valid, after an outage: {outage}"),
+            Finding::Breaks(rules) => format!("INVALID: {}", rules.join("; ")),
+            Finding::Unknown(why) => format!("not tested: {why}"),
+            Finding::Skipped(why) => format!("left out: {why}"),
         }
     }
 

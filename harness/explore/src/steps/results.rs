@@ -79,7 +79,7 @@ mod tests {
 
         let junit = std::fs::read_to_string(store.join("steps.xml")).unwrap();
         let page = std::fs::read_to_string(store.join("steps.html")).unwrap();
-        let row = "POST /&lt;id&gt;, lose: BREAKS: a rule\ntribunal test bank.toml";
+        let row = "POST /&lt;id&gt;, lose: INVALID: a rule\ntribunal test bank.toml";
         for text in ["any one request may fail", "GET / (2 requests)", row] {
             assert!(junit.contains(text) && page.contains(text), "{text}: {junit}");
         }

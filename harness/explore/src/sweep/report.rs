@@ -85,7 +85,7 @@ impl<'r> Report<'r> {
             [Conclusion::Valid, Conclusion::Invalid, Conclusion::Unknown, Conclusion::Error]
                 .map(|verdict| others.iter().filter(|line| line.verdict == verdict).count());
         format!(
-            "{}: {valid} valid, {invalid} invalid, {unknown} unknown, {}{}",
+            "{}: {valid} valid, {invalid} invalid, {unknown} not tested, {}{}",
             counted(known.len() + others.len(), "run", "runs"),
             counted(errors, "error", "errors"),
             known_runs(known.len())
@@ -103,7 +103,7 @@ impl<'r> Report<'r> {
                 .map(|verdict| runs.iter().filter(|line| line.verdict == verdict).count());
             let untested = runs.len() - passed - failed;
             if !runs.is_empty() {
-                counts.push((label, format!("{passed} passed, {failed} failed, {untested} undecided")));
+                counts.push((label, format!("{passed} valid, {failed} invalid, {untested} not tested")));
             }
         }
         counts

@@ -417,7 +417,9 @@ mod tests {
         ];
         let page = summary(&results);
         assert!(
-            page.starts_with("4 runs: 1 valid, 2 invalid, 1 unknown, 0 errors\n\n2 × invalid  raft with b"),
+            page.starts_with(
+                "4 runs: 1 valid, 2 invalid, 1 not tested, 0 errors\n\n2 × invalid  raft with b"
+            ),
             "{page}"
         );
         assert!(page.contains("--seed 3\n") && !page.contains("--seed 7"), "the first seed is named: {page}");

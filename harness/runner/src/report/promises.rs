@@ -49,7 +49,7 @@ pub(super) fn of_run(analysis: &Analysis) -> String {
         }
     }
     if analysis.verdict == Verdict::Invalid {
-        return format!("violated:   {}\n", violated.join(", "));
+        return format!("invalid:    {}\n", violated.join(", "));
     }
 
     let tolerated = tolerated_faults(analysis);
@@ -58,7 +58,7 @@ pub(super) fn of_run(analysis: &Analysis) -> String {
     }
     let mut text = String::new();
     if !held.is_empty() {
-        let _ = writeln!(text, "held:       {}", held.join(", "));
+        let _ = writeln!(text, "valid:      {}", held.join(", "));
     }
     if !undecided.is_empty() {
         let _ = writeln!(text, "not tested: {}: see above", undecided.join(", "));

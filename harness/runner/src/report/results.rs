@@ -25,6 +25,8 @@ use std::path::{Path, PathBuf};
 
 /// The name of the report page in the run directory.
 pub const PAGE: &str = "report.html";
+/// The name of the JUnit file in the run directory.
+pub const JUNIT: &str = "junit.xml";
 
 /// Writes the results of a run into its directory `run`: `verdict.json`, `junit.xml` and `report.html`.
 ///
@@ -38,7 +40,7 @@ pub fn write(
 ) -> Result<(), HarnessError> {
     let verdict = run.write_json("verdict.json", analysis);
     let suites = junit::document(&[suite_of_promises(&suite_name(test), analysis)]);
-    let junit = run.write("junit.xml", suites.as_bytes());
+    let junit = run.write(JUNIT, suites.as_bytes());
     verdict.and(junit).and(write_page(run, test, analysis, history))
 }
 
@@ -51,7 +53,7 @@ pub fn revise(
     run: &RunDirectory,
     write: impl FnOnce() -> Result<(), HarnessError>,
 ) -> Result<(), HarnessError> {
-    let names = ["verdict.json", "junit.xml", PAGE, needed_faults::FILE];
+    let names = ["verdict.json", JUNIT, PAGE, needed_faults::FILE];
     files::keeping_earlier(&run.path, &names, write)
         .map_err(|error| HarnessError::new(format!("write the results into {}", run.path.display()), error))?
 }
@@ -69,7 +71,7 @@ pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &Harn
     suites.push(suite_of_error(&name, error));
 
     // A failure to write is ignored, because the caller reports `error`, which came first.
-    let _ignored = run.write("junit.xml", junit::document(&suites).as_bytes());
+    let _ignored = run.write(JUNIT, junit::document(&suites).as_bytes());
 }
 
 /// Returns the suite with a test case for each promise.
@@ -103,7 +105,7 @@ pub fn explanations<'a>(anomalies: impl IntoIterator<Item = &'a Anomaly>) -> Str
 }
 
 /// Returns the suite whose only test case is an error of the harness.
-fn suite_of_error(name: &str, error: &HarnessError) -> Suite {
+pub fn suite_of_error(name: &str, error: &HarnessError) -> Suite {
     let details = error.to_string();
     let message = details.split('\n').next().unwrap_or_default().to_owned();
     let case = Case::new(name, "harness", Outcome::Error { message, details: Some(details) });

@@ -217,6 +217,15 @@ impl ResultFolder {
     }
 }
 
+/// Replaces a copy in a store, whose original lies in the directory of a run or a sweep.
+///
+/// # Errors
+/// If it cannot be written.
+pub fn publish_copy(store: &Path, name: &str, text: &str) -> Result<(), HarnessError> {
+    let _lock = lock_copies(store);
+    files::replace(store, name, text).map_err(|error| unwritable(&store.join(name), error))
+}
+
 /// Waits until no other command changes the copies in a store. Returns `None` where locks are not available.
 fn lock_copies(store: &Path) -> Option<File> {
     files::append(store, LOCK).ok().filter(|file| file.lock().is_ok())

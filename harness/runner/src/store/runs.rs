@@ -2,6 +2,7 @@
 
 use super::run_directory::{HISTORY_FILE, RunDirectory, TestFile, is_link_to_run};
 use super::{files, in_use};
+use crate::check::promises::Promises;
 use crate::stored;
 use checkers::Verdict;
 use cluster::HarnessError;
@@ -26,6 +27,8 @@ pub struct ListedRun {
     pub verdict: Option<Verdict>,
     /// The name of its first anomaly; empty if it has none.
     pub anomaly: String,
+    /// Its promises, if its verdict lists them.
+    pub promises: Promises,
     /// The time since the last event of the run.
     pub age: Duration,
     /// The size of all files of the run, in bytes.
@@ -38,6 +41,8 @@ struct VerdictOnly {
     verdict: Verdict,
     #[serde(default)]
     reports: serde_json::Value,
+    #[serde(flatten)]
+    promises: Promises,
 }
 
 impl VerdictOnly {
@@ -97,7 +102,8 @@ fn read(store: &Path, path: PathBuf) -> Option<ListedRun> {
         anomaly,
         store: store.to_owned(),
         test,
-        verdict: verdict.map(|only| only.verdict),
+        verdict: verdict.as_ref().map(|only| only.verdict),
+        promises: verdict.map(|only| only.promises).unwrap_or_default(),
         age: changed.elapsed().unwrap_or_default(),
         bytes: size(&run.path),
         run_directory: run,

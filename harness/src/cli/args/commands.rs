@@ -146,7 +146,7 @@ pub enum MaelstromCommand {
 pub struct Output {
     /// Print results as lines of JSON, and the usual text to standard error
     #[arg(long)]
-    json: bool,
+    pub json: bool,
 }
 
 impl Command {

@@ -9,6 +9,7 @@
 //! * Runs are looked up in the listing of the store, so that no requested path leads out of the store.
 
 mod admission;
+mod overview;
 mod pages;
 mod peer;
 
@@ -251,7 +252,7 @@ fn list(site: &Site<'_>, query: &str) -> Result<PageResponse, HarnessError> {
     if runs.is_empty() && sweeps.is_empty() {
         return Ok(reloaded(html(pages::no_runs(args))));
     }
-    Ok(html(pages::list(&runs, &sweeps, query, site, "")))
+    Ok(html(pages::list(&runs, &sweeps, query, site, &overview::html(&runs, &sweeps, site))))
 }
 
 /// Returns the two runs that `query` names, side by side.

@@ -42,7 +42,7 @@ pub fn place(path: &Path, args: &ServeArgs) -> String {
 
 /// Returns the address of the page of the run at this [place]. Users may have renamed directories, also with
 /// spaces or `%`.
-fn run_address(place: &str, site: &Site<'_>) -> String {
+pub fn run_address(place: &str, site: &Site<'_>) -> String {
     let key = site.keys.map(|keys| format!("/{}", keys.of_run(place))).unwrap_or_default();
     format!("{key}/run/{}", markup::address(place))
 }
@@ -202,6 +202,7 @@ mod tests {
             test: serde_json::from_str(test).unwrap(),
             verdict: None,
             anomaly: String::new(),
+            promises: Default::default(),
             age: Duration::ZERO,
             bytes: 0,
         }

@@ -184,7 +184,7 @@ mod tests {
         let page =
             summary("a|b", &analysis("A:wx1[0,1]; B:wx2[2,3]; C:rx1[4,5]"), Some("tribunal test raft"));
         for part in
-            ["### ❌ invalid: a\\|b\n", "| linearizable | violated |", "```text\n", "`tribunal test raft`"]
+            ["### ❌ invalid: a\\|b\n", "| linearizable | invalid |", "```text\n", "`tribunal test raft`"]
         {
             assert!(page.contains(part), "{part}: {page}");
         }

@@ -139,7 +139,7 @@ fn steps_finds_a_wrong_retry_inside_tls() {
     let mut command = bank.command("steps db.toml --on netns --nemesis request:lose-reply");
     command.args(["--", "sh", "-c", "curl -sf -X POST http://$TRIBUNAL_HOST_FRONT:7000/"]);
 
-    let broken = "data in TLS (2)  lose-reply  BREAKS: nothing is charged twice";
+    let broken = "data in TLS (2)  lose-reply  INVALID: nothing is charged twice";
     command.result().assert_out(1, &[broken, "2 requests between nodes; 2 runs"]);
 }
 
@@ -166,7 +166,7 @@ fn a_fault_by_hand_that_hits_nothing_makes_heal_or_else_up_exit_with_2() {
         format!("{fault}/limit; curl -s http://$TRIBUNAL_HOST_LEDGER:7000/limit; $0 fault heal || exit 9");
 
     let ended = run_script(&bank, &format!("{hit}; {fault}/other; $0 fault heal; test $? = 2"));
-    ended.assert_transcript(0, &["skipped: nothing"]);
+    ended.assert_transcript(0, &["left out: nothing"]);
     let ended = run_script(&bank, &format!("{hit}; {fault}/other"));
     ended.assert_transcript(2, &["1 fault was skipped or doubtful"]);
 }

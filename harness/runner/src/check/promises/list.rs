@@ -31,8 +31,8 @@ impl Standing {
     /// Returns the word for this standing in output.
     pub fn label(&self) -> &'static str {
         match self {
-            Standing::Held(_) => "held",
-            Standing::Violated(_) => "violated",
+            Standing::Held(_) => "valid",
+            Standing::Violated(_) => "invalid",
             Standing::NotTested(_) => "not tested",
         }
     }

@@ -170,11 +170,12 @@ fn of_faults(
         }
     }
 
+    let advice = match demands.choice {
+        Choice::Scenario => "",
+        _ => "; raise --time-limit, or test it alone with --nemesis",
+    };
     for variant in faults::variants_without_effect(spans, demands) {
-        promises.leave_out(
-            variant,
-            "this variant never took effect; raise --time-limit, or test it alone with --nemesis",
-        );
+        promises.leave_out(variant, format!("this variant never took effect{advice}"));
     }
     for (kind, why) in &demands.promised.unplanned_faults {
         promises.add(format!("{OF_FAULT}{kind}"), Standing::NotTested(why.clone()));

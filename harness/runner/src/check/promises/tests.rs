@@ -65,15 +65,15 @@ fn invalid() -> Report {
 #[test]
 fn what_a_run_owes_for_a_fault_depends_on_who_chose_it() {
     for (choice, words, expected) in [
-        (Choice::User, "write kill read", &["held"][..]),
-        (Choice::User, "write skipped kill read", &["held"]),
+        (Choice::User, "write kill read", &["valid"][..]),
+        (Choice::User, "write skipped kill read", &["valid"]),
         (Choice::User, "write read kill", &["not tested"]),
         (Choice::User, "write skipped read", &["not tested"]),
         (Choice::User, "write read", &["not tested"]),
-        (Choice::Scenario, "write read kill", &["held"]),
+        (Choice::Scenario, "write read kill", &["valid"]),
         (Choice::Scenario, "write lucky read", &["not tested"]),
         (Choice::Scenario, "write skipped read", &["not tested"]),
-        (Choice::Suite, "write kill read", &["held"]),
+        (Choice::Suite, "write kill read", &["valid"]),
         (Choice::Suite, "write read", &["not tested", "left out"]),
         (Choice::Seed, "write read kill", &["left out"]),
         (Choice::Seed, "write read", &["left out"]),
@@ -86,16 +86,16 @@ fn what_a_run_owes_for_a_fault_depends_on_who_chose_it() {
 fn a_listed_fault_that_the_target_lacks_is_not_tested_and_any_other_is_left_out() {
     let mut demands = of_kill(Choice::User);
     demands.left_out.insert(history::FaultKind::Crash, "no FUSE".to_owned());
-    assert_eq!(labels("write kill read", valid(), &demands, None), ["held", "left out"]);
+    assert_eq!(labels("write kill read", valid(), &demands, None), ["valid", "left out"]);
     demands.promised.unplanned_faults.insert("crash".to_owned(), "no FUSE".to_owned());
-    assert_eq!(labels("write kill read", valid(), &demands, None), ["held", "not tested"]);
+    assert_eq!(labels("write kill read", valid(), &demands, None), ["valid", "not tested"]);
 }
 
 #[test]
 fn progress_has_one_standing_whether_or_not_a_stall_is_reported() {
     let mut demands = Demands::default();
     demands.promised.progress = true;
-    assert_eq!(labels("write read", valid(), &demands, None), ["held"]);
+    assert_eq!(labels("write read", valid(), &demands, None), ["valid"]);
     assert_eq!(labels("write read", invalid(), &demands, None), ["not tested"]);
     assert_eq!(
         labels("write read", Report::unknown("deaths", "out of memory"), &demands, None),
@@ -117,7 +117,7 @@ fn each_step_of_a_scenario_has_its_own_standing() {
     let remark = |line| Remark { line, step: String::new(), what: String::new(), events: Vec::new() };
     let course =
         Course { steps: 4, taken: 2, violated: vec![remark(3)], stuck: Some(remark(5)), ..Course::default() };
-    let expected = ["held", "violated", "not tested", "not tested"];
+    let expected = ["valid", "invalid", "not tested", "not tested"];
     assert_eq!(labels("write read", invalid(), &demands, Some(&course)), expected);
     assert_eq!(labels("write read", invalid(), &demands, None), ["not tested"; 4]);
 }

@@ -343,7 +343,7 @@ fn anomalies(
             && let Some(sequence) = Sequence::read(run, anomaly)
         {
             diagram =
-                json!({"svg": sequence.svg(), "text": sequence.to_string(), "omitted": sequence.omitted});
+                json!({"html": sequence.html(), "text": sequence.to_string(), "omitted": sequence.omitted});
         }
         let is_first_of_kind = kinds.insert(&anomaly.name);
         let has_course = is_first_of_kind && !analysis.faults.is_empty();

@@ -172,7 +172,7 @@ function layout() {
   const laneHeight = Math.max(4, Math.min(22, Math.floor(900 / lanes.count)));
   tracks = [{ name: "", height: 22, draw: drawAxis }];
   if (ops.count && !meta.timeless) {
-    tracks.push({ name: "operations/s", height: 56, draw: drawRate }, { name: "latency", height: 56, draw: drawLatency });
+    tracks.push({ name: "operations/s", height: 56, draw: drawRate }, { name: "latency", height: 120, draw: drawLatency });
   }
   for (const kind of [...new Set(meta.faults.map((fault) => fault.kind))]) {
     tracks.push({ name: kind, height: 20, draw: drawFaults, faults: meta.faults.filter((fault) => fault.kind === kind) });
@@ -205,10 +205,16 @@ function draw() {
     for (const [row, name] of (track.rows ?? [track.name]).entries()) {
       pen.fillText(name, 6, track.rows ? heightOfNode(track, meta.nodes[row]) : track.top + Math.min(track.height / 2, 12));
     }
+    pen.save();
     pen.beginPath();
     pen.rect(LEFT, track.top - 2, width - LEFT, track.height + 4);
     pen.clip();
+    // A track with a vertical axis adds its labels, each with its height.
+    track.ticks = [];
     track.draw(track);
+    pen.restore();
+    pen.textAlign = "right";
+    for (const [text, height] of track.ticks) pen.fillText(text, LEFT - 4, height);
     pen.restore();
   }
 }
@@ -307,17 +313,25 @@ function drawLatency(track) {
   let least = 63, most = 0;
   for (let at = 0; at < latencies.length; at++) if (latencies[at]) { least = Math.min(least, at % 64); most = Math.max(most, at % 64); }
   if (least > most) return;
-  const height = (bucket) => track.top + track.height - 4 - ((bucket - least) / Math.max(1, most - least)) * (track.height - 14);
+  // The axis is logarithmic, and covers whole powers of ten of microseconds.
+  const lowest = Math.floor(least / 8), highest = Math.floor(most / 8) + 1;
+  const height = (power) => track.top + track.height - 6 - ((power - lowest) / (highest - lowest)) * (track.height - 28);
+  for (let power = lowest; power <= highest; power++) {
+    pen.fillStyle = colours.line;
+    pen.fillRect(LEFT, height(power), width - LEFT, 1);
+    track.ticks.push([duration(10 ** power), height(power)]);
+  }
   const quantile = (bin, part) => {
     const all = latencies.subarray(bin * 64, bin * 64 + 64);
     let left = all.reduce((sum, number) => sum + number, 0) * part;
     if (!left) return null;
-    return height(all.findIndex((number) => (left -= number) <= 0));
+    return height((all.findIndex((number) => (left -= number) <= 0) + 0.5) / 8);
   };
   for (const [part, colour, dashes] of [[0.99, colours.edge, [5, 3]], [0.5, colours.ok, []]]) {
     line(Array.from({ length: size }, (_, bin) => [x(from + (bin + 0.5) * step), quantile(bin, part)]), colour, dashes);
   }
-  scale(track, `${duration(Math.round(10 ** ((most + 1) / 8)))}   solid: median, dashed: 99 %`, track.top + 6);
+  pen.fillStyle = colours.soft;
+  pen.fillText("of successful operations; solid: median, dashed: 99th percentile", LEFT + 4, track.top + 12);
 }
 
 function drawFaults(track) {
@@ -755,9 +769,9 @@ function mergedLogs(rows) {
   return make("div", { id: "merged" }, make("h3", {}, "The logs around it"), make("div", { class: "scroll" }, make("table", {}, rows.map(row))));
 }
 
-function sequence({ svg, text, omitted }) {
+function sequence({ html, text, omitted }) {
   const picture = make("div", {});
-  picture.innerHTML = svg; // Drawn by Tribunal, with all text escaped.
+  picture.innerHTML = html; // Drawn by Tribunal, with all text escaped.
   const note = ["Only what concerns this anomaly is drawn, without retries.", ...omitted.map((what) => `Not shown: ${what}.`)].join(" ");
   return make("div", { id: "sequence" }, picture, make("details", {}, make("summary", { class: "soft" }, `${note} As text:`), make("pre", {}, text)));
 }

@@ -1,7 +1,7 @@
 //! Draws a sequence diagram. Its colours are in the style sheet of the page.
 //!
-//! The lifelines are on the left and the labels in a column of their own, so that no label crosses a line,
-//! however long it is.
+//! Each row has a picture of the lifelines, and beside it a label that the browser wraps. On a narrow screen
+//! the label moves below its picture. So no label crosses a line, and no text is scaled down.
 
 use super::{CLIENTS, Row, RowKind, Sequence};
 use checkers::markup::escaped;
@@ -10,36 +10,34 @@ use std::collections::BTreeSet;
 /// The height of a row, in pixels like all sizes here.
 const ROW: usize = 18;
 /// The space for times, left of the first lifeline.
-const TIMES: usize = 105;
+const TIMES: usize = 94;
 /// The least distance between two lifelines.
-const COLUMN: usize = 68;
-/// The least space for labels, and the space for each character of a longer one.
-const LABELS: usize = 800;
-const CHARACTER: usize = 7;
+const COLUMN: usize = 60;
+/// The space for each character of a name.
+const CHARACTER: usize = 8;
 
 impl Sequence {
-    pub fn svg(&self) -> String {
+    /// Returns the diagram, with an element for each row.
+    pub fn html(&self) -> String {
         let names: BTreeSet<&String> = self.rows.iter().flat_map(Row::columns).collect();
         let mut columns: Vec<&String> = names.into_iter().collect();
         // The clients come first, and `n10` after `n9`.
         columns.sort_by_key(|name| (*name != CLIENTS, name.len()));
-        let left = TIMES + distance(&columns) * columns.len() - distance(&columns) / 2;
-        let longest = self.rows.iter().map(|row| row.label().chars().count()).max().unwrap_or(0);
-        let width = left + LABELS.max(CHARACTER * longest);
-        let height = ROW * (self.rows.len() + 1) + 4;
+        let width = TIMES + distance(&columns) * columns.len() - distance(&columns) / 2;
+        let svg = format!(r#"<svg width="{width}" height="{ROW}">"#);
 
-        let mut parts = Vec::new();
+        let mut parts = vec![format!("<div>{svg}")];
         for name in &columns {
             let x = lifeline(&columns, name);
             parts.push(format!(r#"<text class="name" x="{x}" y="13">{}</text>"#, escaped(name)));
         }
+        parts.push("</svg></div>".to_owned());
 
         // Each row draws its piece of every lifeline. A node counts as down until it next acts in a row.
         let mut down = BTreeSet::new();
-        for (number, row) in self.rows.iter().enumerate() {
-            let top = ROW * (number + 1);
+        for row in &self.rows {
             let kind = format!("{:?}", row.kind).to_lowercase();
-            parts.push(format!(r#"<g class="{kind}" transform="translate(0 {top})"><rect class="band" width="{width}" height="{ROW}"/>"#));
+            parts.push(format!(r#"<div class="{kind}">{svg}"#));
             match row.kind {
                 RowKind::Down => down.extend(&row.nodes),
                 _ => down.retain(|node| !row.nodes.contains(node)),
@@ -47,26 +45,23 @@ impl Sequence {
             for name in &columns {
                 let class = if down.contains(name) { "life dead" } else { "life" };
                 let x = lifeline(&columns, name);
-                parts.push(format!(r#"<path class="{class}" d="M{x} 0v{ROW}"/>"#));
+                parts.push(format!(r#"<line class="{class}" x1="{x}" x2="{x}" y2="100%"/>"#));
             }
             parts.extend(marks(row, &columns));
 
             let label = escaped(&row.label());
             let actors =
                 if row.kind == RowKind::Message { String::new() } else { escaped(&row.nodes.join(", ")) };
-            parts.push(format!(r#"<text class="time" x="62" y="13">{}</text>"#, row.time));
-            parts.push(format!(r#"<text class="label" x="{left}" y="13">{actors} {label}</text></g>"#));
+            parts.push(format!(r#"<text class="time" x="62" y="13">{}</text></svg>"#, row.time));
+            parts.push(format!("<span>{actors} {label}</span></div>"));
         }
-        format!(
-            r#"<svg role="img" aria-label="sequence diagram" width="{width}" viewBox="0 0 {width} {height}">{}</svg>"#,
-            parts.concat()
-        )
+        format!(r#"<figure aria-label="sequence diagram">{}</figure>"#, parts.concat())
     }
 }
 
 /// Returns the distance between two lifelines, which leaves room for their names.
 fn distance(columns: &[&String]) -> usize {
-    columns.iter().map(|name| (CHARACTER + 1) * (name.chars().count() + 1)).fold(COLUMN, usize::max)
+    columns.iter().map(|name| CHARACTER * (name.chars().count() + 1)).fold(COLUMN, usize::max)
 }
 
 /// Returns the horizontal position of the lifeline with this name.

@@ -7,6 +7,7 @@
 Raft raft;
 Mistake mistake;
 int election_min_ms, election_max_ms, heartbeat_ms, batch;
+bool has_lease;
 
 static const char *const mistake_names[] = {
     [NONE] = "none",
@@ -38,7 +39,7 @@ void on_message(const void *bytes) {
     if (message->from < 1 || message->from > node_count || message->count < 0 || message->count > MAX_BATCH) return;
 
     // Leases need this rule: no node votes while a lease that it has granted may still be valid.
-    bool has_granted_lease = mistake == LEASE_WITHOUT_MARGIN && now_ms() <= raft.leader_seen_at + election_min_ms;
+    bool has_granted_lease = has_lease && now_ms() <= raft.leader_seen_at + election_min_ms;
     if (message->type == VOTE_REQUEST && has_granted_lease) return;
 
     if (message->term > raft.term) become_follower(message->term);
@@ -63,6 +64,7 @@ int main(int count, char **arguments) {
     election_min_ms = option_number("election_min_ms", election_max_ms);
     heartbeat_ms = option_number("heartbeat_ms", 600000);
     batch = option_number("batch", MAX_BATCH);
+    has_lease = option_choice("lease_reads", (const char *[]){"off", "on"}, 2) || mistake == LEASE_WITHOUT_MARGIN;
     unsigned seed;
     if (getrandom(&seed, sizeof seed, 0) < 0) fatal("cannot get a random seed: %m");
     srandom(seed);

@@ -65,6 +65,7 @@ typedef struct {
 extern Raft raft;
 extern Mistake mistake;
 extern int election_min_ms, election_max_ms, heartbeat_ms, batch;
+extern bool has_lease;
 
 static inline bool is_majority(int count) { return count > node_count / 2; }
 

@@ -63,6 +63,14 @@ static void apply_next_entry(void) {
     }
 }
 
+// Returns whether the lease is still valid that a follower has granted in reply to a request of this time.
+static bool is_lease_valid(int64_t sent_at) {
+    // Mistake: the lease lasts a whole election timeout, so on a slow clock it outlasts the timers of the followers.
+    if (mistake == LEASE_WITHOUT_MARGIN) return wall_ms() < sent_at + election_min_ms;
+    // The margin allows for a clock that is a fifth too slow. A follower that has never replied has granted nothing.
+    return sent_at > 0 && now_ms() < sent_at + election_min_ms * 4 / 5;
+}
+
 // Returns whether no other leader can have committed anything when the read took its value.
 static bool is_confirmed(const Call *read) {
     // Mistake: a deposed leader serves reads until it receives a newer term.
@@ -72,8 +80,7 @@ static bool is_confirmed(const Call *read) {
         const Progress *progress = &raft.progress[node];
         if (node == self) continue;
         confirmations += progress->round >= read->round;
-        // Mistake: the lease lasts a whole election timeout, so on a slow clock it outlasts the timers of the followers.
-        leases += mistake == LEASE_WITHOUT_MARGIN && wall_ms() < progress->sent_at + election_min_ms;
+        leases += has_lease && is_lease_valid(progress->sent_at);
     }
     return is_majority(confirmations) || is_majority(leases);
 }

@@ -10,7 +10,7 @@ static void send_append(int node) {
         .index_term = entry_at(progress->next - 1).term,
         .commit = raft.commit,
         .round = raft.round,
-        .sent_at = wall_ms(),
+        .sent_at = mistake == LEASE_WITHOUT_MARGIN ? wall_ms() : now_ms(),
     };
     while (request.count < batch && progress->next <= raft.last_index)
         request.entries[request.count++] = entry_at(progress->next++);
