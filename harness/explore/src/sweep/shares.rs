@@ -27,6 +27,7 @@ impl Part {
     const ALL: [Part; 6] =
         [Part::Promises, Part::Seeds, Part::Interruptions, Part::Requests, Part::Search, Part::Variations];
 
+    /// Returns its share of the time. Untested promises get at least four times as much as another part.
     fn weight(self) -> f64 {
         match self {
             Part::Promises => 12.0,

@@ -235,7 +235,7 @@ impl Entry {
 
     /// Returns whether a symptom is probably a consequence of this finding: the finding is rare, and in the
     /// same run the same checker has also reported one of the listed symptoms. A new bug would mostly show in
-    /// other runs too.
+    /// other runs too. A finding is rare if it was `seen` in at most a quarter of the runs.
     fn has_consequence(&self, line: &TestLine, symptom: &str) -> bool {
         let checker = ["linearizable: ", "list-append: ", "rw-register: "]
             .into_iter()
