@@ -8,6 +8,20 @@
 //! which commits after 5 s or when a sync needs it. File data is written back after 30 s, by a sync, or
 //! before a commit if the file is *ordered* in that transaction. In the POSIX model only syncs make anything
 //! durable.
+//!
+//! A sync of any directory commits the transaction, and so does a sync of a file that has changed.
+//! fdatasync(2) commits it only if the file is new, has a new length, or has new blocks. A sync of a new file
+//! also makes its name durable, as in the kernel's `fs/ext4/fsync.c`. The rules for `O_DIRECT` were observed
+//! on ext4.
+//!
+//! The simulated disk differs from real ext4 in these small points, besides those in the manual:
+//!
+//! * After a write that leaves a gap behind the end of a file, ext4 can write the former last page with the
+//!   next commit. Here that page stays unsynced.
+//! * A slow sync can also cover changes that were made while it ran, for example if a later sync overtakes
+//!   it.
+//! * On a FUSE mount, the kernel blocks writes to a file while that file is synced.
+//! * A punched hole reads as zeros, but frees no space.
 
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

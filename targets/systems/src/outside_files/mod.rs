@@ -2,6 +2,10 @@
 //!
 //! The system calls of real nodes are not traced. So the supervisor of a node inspects it from time to time,
 //! and the harness compares the directory of the definition before and after the run.
+//!
+//! So a file that is open only for moments is missed, unless it is in the directory of the node or of the
+//! definition. A read shows only by the file's time of access. It goes unnoticed if the node replaces the
+//! file at once, or on a mount with `noatime`.
 
 mod definition_directory;
 mod of_node;
