@@ -9,6 +9,16 @@
 //! still does `epoll`, `fork` and the passing of descriptors, and the supervisor implements only the
 //! protocol. A channel is *spent* once the supervisor has closed its end. The *caller* of a connection is the
 //! socket that has called `connect`.
+//!
+//! `docs/reference/simulator.md` lists the main differences from Linux. These are the smaller ones:
+//!
+//! * Buffers have at least 64 KiB. There is no Multipath TCP, no Fast Open and no error queue.
+//! * A packet within a machine arrives before its call returns.
+//! * Datagrams have control messages only for the hop limit, the traffic class, packet information and
+//!   timestamps.
+//! * `poll` shows the error of a UDP socket as `POLLIN`, and no `POLLHUP` for a new TCP socket.
+//! * If a program reuses a TCP socket after its connection has ended, duplicates of the descriptor still
+//!   refer to the old connection.
 
 mod busy_polls;
 mod containers;

@@ -4,6 +4,9 @@
 //! Devices and inodes are numbered in the order in which programs first see them. Timestamps are virtual
 //! times, recorded when a traced call changes a file. A real timestamp from before the run is shown as it is.
 //! The *appearance* of a file is its replaced inode number and timestamps.
+//!
+//! Timestamps change as on Linux with `relatime`. The exceptions are a write through a memory mapping, an
+//! `ioctl` and the reading of a symbolic link, which change none.
 
 use crate::clock::read_host;
 use crate::disk::{Change, FileId, id_of};
