@@ -27,6 +27,9 @@ pub(super) fn load() -> Option<f64> {
 
 impl Machine {
     /// Returns why the machine may be to blame; `None` if it is not.
+    ///
+    /// Tribunal itself must have been punctual. Besides, local nodes need a load average below the number of
+    /// CPUs, or reads must have succeeded promptly at less than twice that load.
     pub fn doubt(self) -> Option<String> {
         let why = match self.load {
             _ if self.lateness > PROMPT => format!("Tribunal itself was late by {:.1?}", self.lateness),
