@@ -1,6 +1,16 @@
 //! Compares the messages and disk writes of one commit with the formulas of Gray and Lamport's *Consensus on
 //! Transaction Commit*, for N participants and F tolerated failures. Their figures for processes that share
 //! nodes apply, so a message to oneself is free.
+//!
+//! | | Messages | In the paper | Synced records | In the paper |
+//! |---|---|---|---|---|
+//! | 2PC | 4N − 4 | 3N − 3 | 2N + 2 | N + 1 |
+//! | Paxos Commit | N(4F + 3) − 3 | N(F + 3) − 3 | N(2F + 3) | N + F + 1 |
+//!
+//! The paper stops counting when the participants know the decision. Ours then record it, and in 2PC they
+//! acknowledge it. Our Paxos Commit also uses all 2F + 1 acceptors instead of F + 1, does not bundle their
+//! replies, and returns the values read in a further message. Without these parts, both protocols meet the
+//! formulas exactly. Under load, several records share one sync.
 
 use crate::paxos_commit::PaxosCommit;
 use crate::two_phase::TwoPhase;

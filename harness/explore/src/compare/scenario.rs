@@ -1,4 +1,12 @@
 //! The rows of a comparison: scenario files with `load`, or plans, which give each system the same failure.
+//!
+//! `quorum-loss`, `constrained-election` and `chained` come from the authors of Omni-Paxos. As they describe,
+//! every variant of Raft stays down in `constrained-election`. In `quorum-loss`, Raft stays down only with
+//! `pre_vote` and without `check_quorum`. In `chained`, it loses its leader only without `pre_vote`.
+//!
+//! Their Multi-Paxos stays down in `quorum-loss`, and keeps changing leaders in `chained`. Ours does neither,
+//! because it has both settings. Without them it loses its leader in both rows, but does not stay down. Our
+//! Zab and Viewstamped Replication keep their leader in `chained`, unlike theirs.
 
 use super::load;
 use checkers::Verdict;
