@@ -37,7 +37,7 @@ lint:
     cargo clippy --workspace --all-targets -- -D warnings
     cargo clippy --package tribunal-checkers -- -D warnings
     cargo deny check --hide-inclusion-graph bans licenses sources
-    actionlint
+    actionlint .github/workflows/*.yml targets/systems/examples/workflow.yml
     scripts/lint-scripts
 
 # Check the example crates, the library without the program, the documentation of the crates, and the manual; the soak tier does this too

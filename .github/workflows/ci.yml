@@ -14,7 +14,7 @@ jobs:
       env:
         DOCKER_HOST: unix:///run/docker-of-tests.sock
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/tools
       - uses: Swatinem/rust-cache@v2
       - run: .ci/run

@@ -20,7 +20,7 @@ jobs:
       env:
         DOCKER_HOST: unix:///run/docker-of-tests.sock
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # A test takes the examples of a release from its commit.
           fetch-depth: 0

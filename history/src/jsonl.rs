@@ -3,7 +3,7 @@
 //! The first line names the format and its version; every further line is one [`TimedEvent`]. If the writing
 //! process is killed, the last line may be torn: the reader reports it and keeps the rest. A malformed line
 //! anywhere else is an error with its line number, because a history with a gap proves nothing.
-//! `docs/reference/history.md` documents the fields.
+//! `docs/reference/files.md` documents the fields.
 
 mod extra_keys;
 mod fast_parser;

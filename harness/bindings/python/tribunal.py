@@ -3,7 +3,7 @@
     with tribunal.fault("partition:app/db"):
         assert buy().status == 503
 
-The manual describes it in docs/reference/fault-socket.md.
+The manual describes it in docs/reference/scenarios.md.
 """
 
 from __future__ import annotations

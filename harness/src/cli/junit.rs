@@ -3,6 +3,7 @@
 
 use super::exit::{Exit, Failure};
 use super::terminal;
+use cluster::HarnessError;
 use runner::report::{junit, results};
 use runner::store::{files, result_folder};
 use std::path::Path;
@@ -19,18 +20,28 @@ pub fn publish(store: &Path, name: &str, from: &Path) -> Exit {
     let Ok(text) = files::read_text(directory, from.file_name().unwrap_or_default()) else {
         return Exit::Valid;
     };
-    match result_folder::publish_copy(store, name, &text) {
+    match replace(store, name, &text) {
         Ok(()) => Exit::Valid,
         Err(error) => terminal::fail(&error, Exit::Harness),
     }
 }
 
 /// Writes the error that has ended a command, so that a job does not show the passes of an earlier one. A
-/// command that was refused creates no store for that.
+/// store that is missing or empty stays so.
 pub fn publish_error(store: &Path, name: &str, failure: &Failure) {
-    if store.is_dir() {
+    if files::list(store, "").is_ok_and(|names| !names.is_empty()) {
         let document = junit::document(&[results::suite_of_error("tribunal", &failure.error)]);
         // A failure to write is ignored, because the caller reports the error that came first.
-        let _ignored = result_folder::publish_copy(store, name, &document);
+        let _ignored = replace(store, name, &document);
     }
+}
+
+/// Replaces the file, unless another program has written it: any folder can be given as a store.
+fn replace(store: &Path, name: &str, text: &str) -> Result<(), HarnessError> {
+    if files::read(store, name).is_ok_and(|earlier| !earlier.starts_with(junit::BEGINNING.as_bytes())) {
+        let file = store.join(name);
+        terminal::warn(&format!("{} is not Tribunal's, so it stays; choose another --store", file.display()));
+        return Ok(());
+    }
+    result_folder::publish_copy(store, name, text)
 }

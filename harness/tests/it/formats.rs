@@ -12,13 +12,10 @@ use std::collections::BTreeSet;
 use std::fs;
 
 const PAGES: &str = concat!(
-    include_str!("../../../docs/reference/compact.md"),
-    include_str!("../../../docs/reference/history.md"),
-    include_str!("../../../docs/reference/plans.md"),
-    include_str!("../../../docs/reference/run-directory.md"),
-    include_str!("../../../docs/reference/test-json.md"),
-    include_str!("../../../docs/reference/transactions.md"),
-    include_str!("../../../docs/reference/verdict-json.md"),
+    include_str!("../../../docs/guides/check.md"),
+    include_str!("../../../docs/reference/files.md"),
+    include_str!("../../../docs/reference/scenarios.md"),
+    include_str!("../../../docs/reference/models.md"),
 );
 
 /// Returns the contents of every block that begins with ```` ```language name ````.
@@ -345,20 +342,18 @@ fn the_examples_for_ci_systems_are_valid() {
     let page = include_str!("../../../docs/guides/ci.md");
     let examples: Vec<&str> =
         page.split("```yaml\n").skip(1).filter_map(|part| part.split("```").next()).collect();
-    assert_eq!(examples.len(), 3);
     let (before, _) = examples[0].split_once("actions/upload-artifact").expect("it uploads the run");
     assert!(before.contains("sudo chown"), "a single file that only root can read makes the upload fail");
     let mut commands = Vec::new();
     for example in examples {
         let documents = yaml_rust2::YamlLoader::load_from_str(example).unwrap_or_else(|why| panic!("{why}"));
-        commands.extend(texts(&documents[0]).into_iter().filter(|text| text.contains("tribunal test")));
+        commands.extend(texts(&documents[0]).into_iter().filter(|text| text.contains("tribunal ")));
     }
-    assert_eq!(commands.len(), 2, "{commands:?}");
+    assert_eq!(commands.len(), 3, "{commands:?}");
     for command in commands {
         let words: Vec<&str> = command.split_whitespace().skip_while(|word| *word != "tribunal").collect();
-        let parsed = tribunal::command().try_get_matches_from(
-            words.into_iter().filter(|word| !["{{", "}}", "matrix.nemesis"].contains(word)),
-        );
+        let parsed = tribunal::command()
+            .try_get_matches_from(words.into_iter().map(|word| word.replace("$BUDGET", "5m")));
         assert!(parsed.is_ok(), "{command}: {parsed:?}");
     }
 }

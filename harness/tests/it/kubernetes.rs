@@ -193,7 +193,7 @@ fn soak_a_job_that_cannot_run_is_explained_and_removed() {
     assert_eq!(cluster.objects(), "");
 
     // The Role of the manual has all rights that are needed.
-    cluster.create_role("kubernetes.md", "Role", "default");
+    cluster.create_role("guides/sweeps.md", "Role", "default");
     cluster.kubectl("config use-context user");
     let sweep = format!("sweep raft --seeds 2 --kubernetes {IMAGE}");
     cluster.run(&sweep, "refused").assert_err(255, &["you may not create jobs"]);

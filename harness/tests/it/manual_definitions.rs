@@ -81,7 +81,7 @@ fn etcd_reports_one_leader_in_each_term() {
         [client]
         driver = "http"
         "#;
-    project.write("terms.toml", &(head.to_owned() + &block("docs/reference/http.md", "[client.leader]")));
+    project.write("terms.toml", &(head.to_owned() + &block("docs/reference/clients.md", "[client.leader]")));
 
     // With long round trips, a new leader is asked before it has applied an entry of its term.
     project.expect(
@@ -100,8 +100,8 @@ fn etcd_reports_one_leader_in_each_term() {
 #[ignore = "real: needs etcd, ptrace and namespaces"]
 fn etcd_is_upgraded_node_by_node() {
     let project = Project::open_to_all();
-    project.write("upgrade.toml", &block("docs/guides/rolling-upgrade.md", "restart_with"));
-    project.write("mixed.json", &block("docs/guides/rolling-upgrade.md", "upgrade:n1"));
+    project.write("upgrade.toml", &block("docs/guides/own-system.md", "restart_with"));
+    project.write("mixed.json", &block("docs/guides/own-system.md", "upgrade:n1"));
     project.shell(r#"mkdir old new; ln -s "$(command -v etcd)" old; ln -s "$(command -v etcd)" new"#);
 
     let ended =
@@ -128,7 +128,7 @@ fn etcd_and_its_clients_verify_each_other() {
         [client]
         driver = "etcd"
         "#;
-    project.write("tls.toml", &(head.to_owned() + &block("docs/reference/drivers.md", "tls = {")));
+    project.write("tls.toml", &(head.to_owned() + &block("docs/reference/clients.md", "tls = {")));
 
     project.expect(0, "test tls.toml --on sim --seed 1 --nemesis none --rate 100 --time-limit 2s");
 }
@@ -158,8 +158,8 @@ fn postgresql_gets_the_isolation_level_and_the_statements() {
     let definition = [
         "name = 'level'\nnodes = 1\nprocess = [{ use = 'postgres' }]\nguarantees.append = 'serializable'\n"
             .to_owned(),
-        block("docs/reference/drivers.md", "isolation = "),
-        block("docs/reference/drivers.md", "upsert = "),
+        block("docs/reference/clients.md", "isolation = "),
+        block("docs/reference/clients.md", "upsert = "),
     ];
     project.write("level.toml", &definition.concat());
     let test = "test level.toml --on sim --seed 1 --workload append --nemesis none --rate 0 --concurrency 10 \
@@ -175,7 +175,7 @@ fn postgresql_is_migrated_and_checked_as_a_role() {
     let project = Project::open_to_all();
     let definition = [
         "name = 'shop'\nclient = { driver = 'postgres', role = 'db' }\nguarantees.set = 'all'\n".to_owned(),
-        block("docs/reference/roles.md", "[roles]"),
+        block("docs/reference/definitions.md", "[roles]"),
         block("docs/reference/checks.md", "having count(*) > 1"),
         block("docs/reference/checks.md", "replicas = "),
     ];

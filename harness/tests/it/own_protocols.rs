@@ -75,7 +75,7 @@ fn presumed_decisions_pruned_records_and_slow_recovery_are_valid() {
 #[ignore = "real: needs ptrace, namespaces and Python"]
 fn the_scenario_of_the_guide_shows_that_a_server_blocks() {
     let project = two_phase_commit();
-    let guide = include_str!("../../../docs/guides/own-commit.md");
+    let guide = include_str!("../../../docs/guides/own-system.md");
     let (_, rest) = guide.split_once("```text\n").expect("the guide has a scenario");
     project.write("down.scenario", rest.split("```").next().unwrap_or_default());
     project

@@ -12,8 +12,16 @@ use std::process::{Child, Stdio};
 const COMPARE: &str = "compare raft --scenarios no-fault --runs 1 --nodes 3 --rate 5";
 
 /// The files of a store that are copies of the latest results.
-const COPIES: [&str; 6] =
-    ["compare.json", "compare.html", "compare.csv", "compare.xml", "regressions.xml", "regressions.html"];
+const COPIES: [&str; 8] = [
+    "compare.json",
+    "compare.html",
+    "compare.csv",
+    "compare.xml",
+    "regressions.xml",
+    "regressions.html",
+    "sweep.xml",
+    "test.xml",
+];
 
 /// Returns the contents of all regular files below a directory.
 fn files_below(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {

@@ -37,14 +37,14 @@ fn soak_every_package_can_be_installed_and_used_without_a_compiler() {
         "man/man1/tribunal-test.1.gz",
         "bash-completion/completions/tribunal",
         "doc/tribunal/copyright",
-        "doc/tribunal/docs/guides/ssh.md",
+        "doc/tribunal/docs/reference/targets.md",
     ] {
         assert!(at.join("deb/usr/share").join(file).exists(), "{file} is missing");
     }
     run(at, &["sh", "-c", "/usr/bin/python3 -m pip install --no-index --target wheel packages/*.whl"]);
     test_raft(&at.join("wheel/bin/tribunal"));
     assert!(
-        at.join("wheel/share/doc/tribunal/docs/guides/ssh.md").exists(),
+        at.join("wheel/share/doc/tribunal/docs/reference/targets.md").exists(),
         "the wheel lacks the documentation"
     );
 }

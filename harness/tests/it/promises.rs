@@ -73,8 +73,12 @@ fn the_store_has_the_junit_file_of_the_last_test_and_of_the_last_sweep() {
         .shell("cmp store/latest/junit.xml store/test.xml && cmp store/sweep-*/findings.xml store/sweep.xml");
 
     for command in ["test", "sweep"] {
-        project.expect(254, &format!("{command} {short} --bug unheard-of"));
+        assert_ne!(project.run(&format!("{command} {short} --bug unheard-of")).code, Some(0));
         let junit = project.read(&format!("store/{command}.xml"));
         assert!(junit.contains(r#"tests="1" failures="0" errors="1""#), "an earlier pass remains: {junit}");
     }
+
+    project.write("store/test.xml", "<mine/>");
+    project.run(&format!("test {short}")).assert_transcript(0, &["test.xml is not Tribunal's"]);
+    assert_eq!(project.read("store/test.xml"), "<mine/>");
 }

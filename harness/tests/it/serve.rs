@@ -154,7 +154,7 @@ fn a_server_shows_runs_as_soon_as_there_is_a_store() {
 fn the_first_page_begins_with_the_findings_and_promises_of_all_runs() {
     let store = TempDir::new().expect("there is a temporary directory");
     for _ in 0..2 {
-        record(store.path());
+        stale_read::record(store.path());
     }
     assert_eq!(run(&stale_read::valid_twin(), store.path()).code, Some(0));
 

@@ -32,7 +32,7 @@ fn sweep<'w>(more: &[&'w str]) -> Vec<&'w str> {
 /// Returns the verdicts of the only sweep in a store by test, and its directory.
 fn verdicts(store: &Path) -> (BTreeMap<String, String>, PathBuf) {
     let sweep = fs::read_dir(store).expect("there is a store").flatten().map(|entry| entry.path());
-    let sweep = sweep.into_iter().next().expect("there is a sweep");
+    let sweep = sweep.into_iter().find(|path| path.is_dir()).expect("there is a sweep");
     let text = fs::read_to_string(sweep.join("results.jsonl")).unwrap_or_default();
     let lines: Vec<Value> = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
     let verdicts: BTreeMap<String, String> =
@@ -389,7 +389,8 @@ fn a_test_ends_properly_when_its_sweep_is_killed() {
     child.kill().expect("it is our child");
     child.wait().expect("it is our child");
     wait_until("the test and its nodes end", || processes_with(store.path(), "").is_empty());
-    let sweep = fs::read_dir(store.path()).expect("there is a store").flatten().next();
+    let sweep =
+        fs::read_dir(store.path()).expect("there is a store").flatten().find(|entry| entry.path().is_dir());
     let verdict = sweep.expect("there is a sweep").path().join("runs/1/latest/verdict.json");
     assert!(verdict.exists(), "it has checked its history, as after Ctrl-C");
 }

@@ -91,70 +91,44 @@ fn the_first_command_of_the_readme_injects_faults_into_real_processes_and_is_val
     assert!(ended.code == Some(0) && is_shown(shown, &ended.out), "{first}: {}", ended.transcript());
 }
 
+/// The pages with commands, in groups. The pages of a group are followed in one directory.
+const FIRST_CHAPTERS: [&str; 2] = ["docs/tutorial/first-verdict.md", "docs/tutorial/scenario.md"];
+const OWN_SERVICE: [&str; 2] = ["docs/tutorial/server.md", "docs/tutorial/ci.md"];
+/// The pages whose commands take long. Each is followed alone, as are all other pages.
+const SLOW_PAGES: [&str; 3] =
+    ["docs/tutorial/bug.md", "docs/guides/own-system.md", "docs/reference/simulator.md"];
+
 #[test]
 fn the_first_chapters_show_what_the_program_prints() {
-    follow(&["docs/tutorial/first-verdict.md", "docs/tutorial/bug.md"]);
-}
-
-/// The guide whose `doctor` simulates a cluster of Redis once for each of its workloads.
-const SLOW_GUIDE: &str = "docs/guides/simulator.md";
-
-#[test]
-#[ignore = "soak: simulates Redis with each of its workloads"]
-fn soak_the_guide_to_the_simulator_shows_what_the_program_prints() {
-    follow(&[SLOW_GUIDE]);
+    follow(&FIRST_CHAPTERS);
 }
 
 #[test]
 #[ignore = "real: needs python3"]
-fn the_guides_and_the_reference_show_what_the_program_prints() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+fn the_bug_of_the_tutorial_is_found_shrunk_reported_and_fixed() {
+    follow(&OWN_SERVICE);
+}
+
+#[test]
+#[ignore = "real: needs python3"]
+fn the_other_pages_show_what_the_program_prints() {
+    let root = crate::manual::root();
     let mut followed = 0;
-    for folder in ["docs/guides", "docs/reference"] {
-        for entry in fs::read_dir(root.join(folder)).expect("the folder exists").flatten() {
-            let page = format!("{folder}/{}", entry.file_name().display());
-            let has_commands =
-                fs::read_to_string(entry.path()).is_ok_and(|text| text.contains("```console\n$ "));
-            if has_commands && page != SLOW_GUIDE {
-                follow(&[&page]);
-                followed += 1;
-            }
+    for (path, text) in crate::manual::texts(&root.join("docs")) {
+        let page = path.strip_prefix(root).expect("it is below").to_str().expect("it is text");
+        let has_own_test = [&FIRST_CHAPTERS[..], &OWN_SERVICE, &SLOW_PAGES].concat().contains(&page);
+        if text.contains("```console\n$ ") && !has_own_test {
+            follow(&[page]);
+            followed += 1;
         }
     }
-    assert!(followed >= 20, "only {followed} pages have commands");
+    assert!(followed >= 8, "only {followed} pages have commands");
 }
 
 #[test]
-#[ignore = "soak: shrinks for two minutes"]
-fn soak_the_chapter_on_shrinking_shows_what_the_program_prints() {
-    follow(&["docs/tutorial/shrink.md", "docs/tutorial/atomicity.md"]);
-}
-
-#[test]
-#[ignore = "real: needs python3"]
-fn the_bug_of_the_tutorial_is_found_shrunk_reported_and_mended() {
-    follow(&[
-        "docs/tutorial/server.md",
-        "docs/tutorial/own-system.md",
-        "docs/tutorial/rules.md",
-        "docs/tutorial/ci.md",
-    ]);
-}
-
-#[test]
-#[ignore = "real: needs python3 and namespaces"]
-fn the_bug_at_a_crash_point_is_found_shrunk_repeated_and_mended() {
-    follow(&["docs/tutorial/server.md", "docs/tutorial/crash-points.md"]);
-}
-
-#[test]
-#[ignore = "soak: searches and shrinks for two minutes"]
-fn soak_the_race_of_the_tutorial_is_found_named_and_mended() {
-    follow(&["docs/tutorial/server.md", "docs/tutorial/search.md"]);
-}
-
-#[test]
-#[ignore = "soak: compiles two nodes, and sweeps 1,000 seeds"]
-fn soak_the_bug_of_the_raft_node_is_found_shrunk_and_mended() {
-    follow(&["docs/tutorial/node.md"]);
+#[ignore = "soak: shrinks runs, and simulates Redis with each of its workloads"]
+fn soak_the_slow_pages_show_what_the_program_prints() {
+    for page in SLOW_PAGES {
+        follow(&[page]);
+    }
 }

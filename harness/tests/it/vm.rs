@@ -183,7 +183,7 @@ fn soak_a_shell_sees_the_recorded_run_at_the_chosen_time() {
     assert_eq!(store.path().join("latest").canonicalize().unwrap(), directory, "a shell leaves no run");
 }
 
-/// The command of an invalid run in `docs/guides/vm.md`, without its seed.
+/// The command of an invalid run in `docs/reference/targets.md`, without its seed.
 const LOST_WRITES: &str =
     "test redis --on vm --workload set --nemesis partition:primaries --nemesis-interval 2s --time-limit 7s";
 

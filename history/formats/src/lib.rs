@@ -2,7 +2,7 @@
 //!
 //! Every reader streams: it passes on one [`TimedEvent`] after the other and keeps only open calls, and the
 //! names of keys and values that are not integers. Only records that need a [`Mapping`] are read as a whole,
-//! by a [`Reader`]. `docs/reference/other-histories.md` documents what is supported of each format.
+//! by a [`Reader`]. `docs/guides/check.md` documents what is supported of each format.
 
 mod foreign;
 mod forms;

@@ -114,7 +114,7 @@ fn prepare(
 
 /// Returns the error for a file that needs more entries in its mapping.
 fn unclear(why: String) -> ReadError {
-    ReadError::Alien { found: format!("{why} (see docs/reference/mapping.md)") }
+    ReadError::Alien { found: format!("{why} (see docs/guides/check.md)") }
 }
 
 /// Passes the operations of a sheet to `converter`.

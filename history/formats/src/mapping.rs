@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// the whole file.
 ///
 /// It consists of entries such as `process=ClientId`, `function.Fetch=read` and `order=time`, which
-/// `docs/reference/mapping.md` lists.
+/// `docs/guides/check.md` lists.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Mapping {

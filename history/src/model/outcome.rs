@@ -1,4 +1,4 @@
-//! The outcomes of operations. `docs/reference/outcomes.md` decides the hard cases.
+//! The outcomes of operations. `docs/reference/clients.md` decides the hard cases.
 
 use super::exchange;
 use crate::ledger::LogPage;

@@ -50,7 +50,7 @@ fn short_forms_are_parsed() {
 
 #[test]
 fn the_documented_examples_are_parsed() {
-    let page = include_str!("../../../docs/reference/compact.md");
+    let page = include_str!("../../../docs/guides/check.md");
     let examples = page.split("```text compact\n").nth(1).unwrap().split("```").next().unwrap();
     let history = parse(examples).unwrap();
     let again = parse(&written(&history)).unwrap();

@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn the_examples_of_the_manual_are_valid() {
-        let page = include_str!("../../../docs/reference/nemesis-file.md");
+        let page = include_str!("../../../docs/reference/scenarios.md");
         let example = page.split_once("```toml\n").unwrap().1.split("```").next().unwrap();
         assert_eq!(read(example).unwrap().list.faults.or_all(&[]).len(), 6);
     }

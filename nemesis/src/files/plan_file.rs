@@ -345,7 +345,7 @@ mod tests {
 
     #[test]
     fn the_examples_of_the_manual_are_valid() {
-        let page = include_str!("../../../docs/reference/plans.md");
+        let page = include_str!("../../../docs/reference/scenarios.md");
         let examples: Vec<&str> = page
             .split("```json")
             .skip(1)

@@ -11,7 +11,7 @@ jobs:
     env:
       BUDGET: ${{ github.event_name == 'schedule' && '60m' || '5m' }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - name: Install Tribunal from a release of this repository
         env:
           GH_TOKEN: ${{ github.token }}
@@ -24,11 +24,24 @@ jobs:
       - name: Get the images
         run: docker compose pull --ignore-buildable && docker compose build
       # Add a step here that installs what your tests need.
+      - name: Go on with what earlier sweeps have learned
+        id: corpus
+        uses: actions/cache/restore@v6
+        with:
+          path: store/corpus
+          key: tribunal-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: tribunal-
       - name: Sweep
         run: |
           COMMAND
+      # A sweep that has found a bug has learned something too.
+      - if: ${{ !cancelled() && github.event_name == 'schedule' && steps.corpus.outcome == 'success' }}
+        uses: actions/cache/save@v6
+        with:
+          path: store/corpus
+          key: ${{ steps.corpus.outputs.cache-primary-key }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: tribunal
           path: |

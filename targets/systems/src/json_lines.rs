@@ -1,5 +1,5 @@
 //! Operations and their results as lines of JSON, in the terms of Jepsen: how a client program in any
-//! language communicates with Tribunal. `docs/reference/client-protocol.md` describes them.
+//! language communicates with Tribunal. `docs/reference/clients.md` describes them.
 //!
 //! Tribunal writes a request, and the program answers with the same `id` and the type `ok`, `fail` or `info`.
 //! Only `fail` means that the operation had no effect. A malformed answer leaves the outcome unknown.
@@ -355,7 +355,7 @@ mod tests {
 
     #[test]
     fn the_example_in_the_documentation_is_valid() {
-        let page = include_str!("../../../docs/reference/client-protocol.md");
+        let page = include_str!("../../../docs/reference/clients.md");
         let example = page.split("```json client\n").nth(1).unwrap().split("```").next().unwrap();
         let lines: Vec<&str> = example.lines().skip(2).collect();
         let key = Key(3);

@@ -1,6 +1,6 @@
 //! Reads what a node reports about itself: the records of its commit protocol, and the leader with its term.
 //!
-//! Client programs and the HTTP driver return both as JSON, which `docs/reference/client-protocol.md`
+//! Client programs and the HTTP driver return both as JSON, which `docs/reference/clients.md`
 //! describes. Users write the code that produces it, so each error says what is expected.
 
 use crate::drivers::excerpt;

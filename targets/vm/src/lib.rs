@@ -1,7 +1,7 @@
 //! # A deterministic virtual machine
 //!
 //! `--on vm` runs a test in a machine whose time and randomness depend only on the seed, so that real systems
-//! repeat a run exactly. `docs/guides/vm.md` describes how.
+//! repeat a run exactly. `docs/reference/targets.md` describes how.
 //!
 //! The machine runs the program `tribunal` with `--on netns`. The host builds its files (`image`), boots it
 //! once for each system (`qemu`), continues it with a test ([`VirtualMachine`]), and checks the history that

@@ -3,6 +3,9 @@
 use checkers::markup::escaped;
 use std::fmt::Write;
 
+/// How each document begins.
+pub const BEGINNING: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"tribunal\">\n";
+
 /// A `<testsuite>`. Its counts follow from its cases.
 pub struct Suite {
     pub name: String,
@@ -32,8 +35,7 @@ pub enum Outcome {
 
 /// Returns the document with these suites.
 pub fn document(suites: &[Suite]) -> String {
-    let mut xml =
-        String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"tribunal\">\n");
+    let mut xml = BEGINNING.to_owned();
     for suite in suites {
         suite.write(&mut xml);
     }

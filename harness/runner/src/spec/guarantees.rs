@@ -62,7 +62,7 @@ pub fn check(definition: &Definition) -> Result<Vec<Guarantee>, HarnessError> {
             let name = workload.name;
             let why = format!("it does not support {call}, which the workload {name} needs");
             let advice = if call == CallKind::Ledger {
-                "Give [client] this operation (docs/guides/own-commit.md), or write commit = \"all-or-nothing\", \
+                "Give [client] this operation (docs/guides/own-system.md), or write commit = \"all-or-nothing\", \
                  which needs no records."
                     .to_owned()
             } else {

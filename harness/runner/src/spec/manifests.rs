@@ -53,7 +53,7 @@ impl Outline {
         if workloads.is_empty() {
             return Err(HarnessError::new(doing, "they have no StatefulSet or Deployment with pods").advise(
                 "If an operator creates the pods, write a definition with `manifests`, and name its workloads in [roles] \
-                 (docs/guides/pods.md).",
+                 (docs/reference/kubernetes.md).",
             ));
         }
 

@@ -30,7 +30,7 @@ const MAX_LEASE_DRIFT: u16 = 900;
 /// The number of heartbeat intervals in one election timeout.
 const HEARTBEATS_PER_ELECTION: u64 = 6;
 
-/// The settings of a protocol; docs/guides/simulator.md explains them.
+/// The settings of a protocol; docs/reference/simulator.md explains them.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ProtocolSettings {
     pub timing: Timing,

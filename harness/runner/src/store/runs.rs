@@ -2,7 +2,6 @@
 
 use super::run_directory::{HISTORY_FILE, RunDirectory, TestFile, is_link_to_run};
 use super::{files, in_use};
-use crate::check::promises::Promises;
 use crate::stored;
 use checkers::Verdict;
 use cluster::HarnessError;
@@ -28,11 +27,29 @@ pub struct ListedRun {
     /// The name of its first anomaly; empty if it has none.
     pub anomaly: String,
     /// Its promises, if its verdict lists them.
-    pub promises: Promises,
+    pub promises: Vec<ListedPromise>,
     /// The time since the last event of the run.
     pub age: Duration,
     /// The size of all files of the run, in bytes.
     pub bytes: u64,
+}
+
+/// A promise of a run, as `verdict.json` has it.
+#[derive(Deserialize)]
+pub struct ListedPromise {
+    pub statement: String,
+    standing: String,
+}
+
+impl ListedPromise {
+    /// Returns the verdict on this promise alone.
+    pub fn verdict(&self) -> Verdict {
+        match self.standing.as_str() {
+            "held" => Verdict::Valid,
+            "violated" => Verdict::Invalid,
+            _ => Verdict::Unknown,
+        }
+    }
 }
 
 /// The part of `verdict.json` that is listed.
@@ -41,8 +58,8 @@ struct VerdictOnly {
     verdict: Verdict,
     #[serde(default)]
     reports: serde_json::Value,
-    #[serde(flatten)]
-    promises: Promises,
+    #[serde(default)]
+    promises: Vec<ListedPromise>,
 }
 
 impl VerdictOnly {

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct MappingArgs {
     /// Say which field and which function means what, such as process=ClientId,function.Fetch=read (see
-    /// docs/reference/mapping.md) [default: guessed from the whole file]
+    /// docs/guides/check.md) [default: guessed from the whole file]
     #[arg(long, value_name = "NAME=VALUE,...")]
     map: Vec<String>,
     /// Read the entries of --map from this file, one on each line

@@ -46,7 +46,7 @@ use targets::ExaminedArgs;
       interpret nil as Knossos does in its own test data
 
 With several files the exit code is the worst one: 1 before 255, 254, 2 and 0.
-docs/reference/other-histories.md describes the supported formats.")]
+docs/guides/check.md describes the supported formats.")]
 pub struct CheckArgs {
     /// Run directories, or histories in any supported format, optionally compressed with gzip or zstd
     #[arg(required = true, value_name = "FILE")]
@@ -80,7 +80,7 @@ pub struct CheckArgs {
     /// set
     #[arg(long)]
     pub nil_is_unknown: bool,
-    /// Transaction records of the nodes, for --model atomicity (see docs/reference/transactions.md)
+    /// Transaction records of the nodes, for --model atomicity (see docs/reference/models.md)
     #[arg(long, value_name = "FILE")]
     pub records: Option<PathBuf>,
     /// Regular expression that no log line may match, for --model log-pattern [default: panics, races, failed

@@ -90,7 +90,7 @@ pub struct ReplayArgs {
     #[arg(long, requires = "until", conflicts_with_all = ["times", "shell"], value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub branches: Option<u32>,
     /// Open a shell in the machine that --until stopped: with its files, processes and sockets (see
-    /// docs/guides/vm.md)
+    /// docs/reference/targets.md)
     #[arg(long, requires = "until", conflicts_with = "times")]
     pub shell: bool,
     /// Directory for run directories
@@ -242,11 +242,11 @@ pub struct SweepArgs {
     #[arg(long, conflicts_with_all = ["suite", "resume"])]
     pub no_swarm: bool,
     /// Cut the power of nodes just before their writes, syncs, renames and sends, in the simulator. The seeds
-    /// choose the calls, and prefer rare ones (see docs/guides/crash-points.md)
+    /// choose the calls, and prefer rare ones (see docs/guides/sweeps.md)
     #[arg(long, conflicts_with_all = ["suite", "resume", "bug"])]
     pub crash_points: bool,
     /// Run the tests in pods of this image, as one Job. --jobs is then the number
-    /// of tests in each pod, by default 1 (see docs/guides/kubernetes.md)
+    /// of tests in each pod, by default 1 (see docs/guides/sweeps.md)
     #[arg(long, value_name = "IMAGE", conflicts_with = "shard", help_heading = KUBERNETES, value_parser = image)]
     pub kubernetes: Option<String>,
     /// Context of kubectl for the Job, which gets the namespace of that context; without --kubernetes, for

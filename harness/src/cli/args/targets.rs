@@ -112,7 +112,7 @@ pub struct EngineArgs {
     #[arg(long, value_name = "FILE", env = STATIC_BINARY_VARIABLE, value_parser = OsStringValueParser::new().map(PathBuf::from), help_heading = "Containers")]
     pub static_binary: Option<PathBuf>,
     /// Use these running containers for --on docker, one per node, in this order. They get faults and
-    /// repairs, but are not created or removed (see docs/guides/docker.md)
+    /// repairs, but are not created or removed (see docs/reference/targets.md)
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Containers")]
     pub containers: Vec<String>,
     /// Without a system: start the services of this Compose file and test them. With a system: use its
@@ -128,7 +128,7 @@ pub struct EngineArgs {
 /// Options for nodes on other hosts (`--on ssh`).
 #[derive(Debug, Clone, PartialEq, clap::Args)]
 pub struct SshArgs {
-    /// File that lists the hosts for --on ssh, one per line (see docs/guides/ssh.md)
+    /// File that lists the hosts for --on ssh, one per line (see docs/reference/targets.md)
     #[arg(long, alias = "nodes-file", value_name = "FILE", help_heading = "SSH")]
     pub hosts: Option<PathBuf>,
     /// Login name for hosts without one in the file [default: from ssh_config, or your own]
@@ -168,7 +168,7 @@ pub struct PodArgs {
     #[arg(long, value_name = "NAME", help_heading = "Kubernetes")]
     pub kube_context: Option<String>,
     /// Apply this file or directory of manifests in a new namespace, instead of those that the definition
-    /// names; can be repeated (see docs/guides/pods.md)
+    /// names; can be repeated (see docs/reference/kubernetes.md)
     #[arg(long, value_name = "PATH", help_heading = "Kubernetes")]
     pub manifests: Vec<PathBuf>,
     /// Test the pods that run in this namespace already. They get faults, and may be deleted

@@ -126,7 +126,7 @@ pub struct TestArgs {
     /// `kill@new-leader`. See `tribunal list nemeses` and docs/reference/faults.md.
     #[arg(long, aliases = ["faults", "fault"], value_name = "LIST", help_heading = "Faults")]
     pub nemesis: Option<String>,
-    /// Read faults, weights, times and limits from this file (see docs/reference/nemesis-file.md)
+    /// Read faults, weights, times and limits from this file (see docs/reference/scenarios.md)
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nemesis", "plan"], help_heading = "Faults", hide_short_help = true)]
     pub nemesis_file: Option<PathBuf>,
     /// Delay single threads of the nodes at random moments, so that others overtake them: shows races between
@@ -137,7 +137,7 @@ pub struct TestArgs {
     #[arg(long, value_name = "N", help_heading = "Faults", hide_short_help = true)]
     pub processors: Option<u32>,
     /// Inject these faults once, each when a node reaches its place after its time, such as
-    /// 2s:kill:held=150ms@function:flush (see docs/reference/places.md)
+    /// 2s:kill:held=150ms@function:flush (see docs/reference/faults.md)
     #[arg(
         long = "strike",
         value_name = "LIST",

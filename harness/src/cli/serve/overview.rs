@@ -66,7 +66,7 @@ fn promises(runs: &[ListedRun]) -> Vec<minijinja::Value> {
     for run in runs {
         for promise in run.promises.iter().filter(|promise| !promise.statement.starts_with(OF_STEP)) {
             let of_system = verdicts.entry(system(run)).or_default();
-            of_system.entry(&promise.statement).or_default().push(promise.standing.verdict());
+            of_system.entry(&promise.statement).or_default().push(promise.verdict());
         }
     }
 

@@ -202,7 +202,7 @@ mod tests {
             test: serde_json::from_str(test).unwrap(),
             verdict: None,
             anomaly: String::new(),
-            promises: Default::default(),
+            promises: Vec::new(),
             age: Duration::ZERO,
             bytes: 0,
         }

@@ -56,8 +56,7 @@ impl Cluster {
 
     /// Applies the Role or the ClusterRole of a page of the manual.
     pub fn create_role(&self, page: &str, kind: &str, namespace: &str) {
-        let guide =
-            fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/guides").join(page));
+        let guide = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs").join(page));
         let guide = guide.expect("the page exists");
         let role =
             guide.split("```").find(|block| block.contains(&format!("kind: {kind}\n"))).expect("it has that");

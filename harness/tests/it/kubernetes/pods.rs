@@ -309,7 +309,11 @@ fn soak_pods_that_cannot_run_get_a_cause_and_a_remedy_and_the_roles_of_the_manua
     };
     let mistakes = [
         ("raft --kube-context prod", 254, ["cannot locate context prod", "kubectl config get-contexts"]),
-        ("raft --kube-context user", 254, ["create namespaces", "ClusterRole in docs/guides/pods.md"]),
+        (
+            "raft --kube-context user",
+            254,
+            ["create namespaces", "ClusterRole in docs/reference/kubernetes.md"],
+        ),
         ("raft --tribunal-image localhost/missing:1", 255, ["localhost/missing:1", "--tribunal-image"]),
         ("raft --tribunal-image python:1", 255, ["executable file not found", "--tribunal-image"]),
         ("image.yaml -- true", 255, ["localhost/missing:1", "imagePullSecrets"]),
@@ -337,7 +341,7 @@ fn soak_pods_that_cannot_run_get_a_cause_and_a_remedy_and_the_roles_of_the_manua
     cluster.kubectl("set resources --namespace=shop deployment/web --limits=memory=1Gi");
     cluster.kubectl("rollout status --namespace=shop deployment/web");
     cluster.kubectl("create quota limits --namespace=shop --hard=limits.memory=16Gi");
-    cluster.create_role("pods.md", "Role", "shop");
+    cluster.create_role("reference/kubernetes.md", "Role", "shop");
     cluster.kubectl("create rolebinding tribunal --namespace=shop --role=tribunal --user=user");
     let shop = "--on kubernetes --kube-context user --namespace shop";
     cluster.expect(
@@ -366,7 +370,7 @@ fn soak_pods_that_cannot_run_get_a_cause_and_a_remedy_and_the_roles_of_the_manua
     let logs = log("n1").unwrap() + &log("n2").unwrap();
     assert!(logs.contains("/leak/****") && !logs.contains("canary"), "{logs}\n{}", ended.transcript());
 
-    cluster.create_role("pods.md", "ClusterRole", "default");
+    cluster.create_role("reference/kubernetes.md", "ClusterRole", "default");
     cluster.kubectl("create clusterrolebinding tribunal --clusterrole=tribunal --user=user");
     cluster.expect(
         "test etcd --on kubernetes --kube-context user --manifests etcd.yaml --time-limit 15s --rate 30",

@@ -152,7 +152,7 @@ impl CallParser {
             other => {
                 let other = String::from_utf8_lossy(other);
                 return Err(format!(
-                    "there is no function {other:?}: docs/reference/jepsen.md lists those that can be read"
+                    "there is no function {other:?}: docs/guides/check.md lists those that can be read"
                 ));
             }
         };

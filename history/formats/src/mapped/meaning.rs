@@ -314,6 +314,6 @@ fn functions(
         functions[number] = Function { name: function, is_final };
     }
     let choice =
-        "read, write, cas, delete, add, append, txn, another function of docs/reference/jepsen.md, or ignore";
+        "read, write, cas, delete, add, append, txn, another function of docs/guides/check.md, or ignore";
     if others.is_empty() { Ok(functions) } else { Err(unknown(Role::Function, others, choice)) }
 }

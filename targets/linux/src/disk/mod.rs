@@ -5,7 +5,7 @@
 //! whatever was not synced. On command it discards that, or writes parts of it (a torn write).
 //!
 //! What becomes durable when is decided in `durability`, by the model of ext4 or by the harsher one of POSIX.
-//! The page `docs/reference/disk-faults.md` describes both, and how they differ from real disks.
+//! The page `docs/reference/faults.md` describes both, and how they differ from real disks.
 //! [`LossyDisk::mount`] begins with that of POSIX: a power cut destroys everything that was written,
 //! truncated or extended since the file's last sync, and undoes the changes of names since the last sync that
 //! concerns them ([`NameDurability::Journaled`]).

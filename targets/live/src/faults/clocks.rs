@@ -60,7 +60,7 @@ const TRUE_RATE: u32 = 1_000_000;
 const LIMITS: &str = "clock faults change the time of day of programs, but not the times of their files or their timers in the \
                       kernel, and monotonic clocks do not drift. In pods and the services of a Compose file, and without root or --on netns, \
                       deadlines (as of sem_timedwait) and new programs keep the true time too. Before you trust an anomaly under a clock fault, see \
-                      docs/reference/clock-faults.md";
+                      docs/reference/faults.md";
 
 impl ClockOffsets {
     /// Returns the offsets of two clocks that are both as far ahead at the time `since`, and as fast, as

@@ -168,7 +168,7 @@ fn create(
     if let Some(key) = keys.find(|key| is_about_tls(key) && !(has_tls && *key == "tls")) {
         return Err(format!(
             "[client] {key}: only the drivers http and etcd support TLS, by the option `tls`; for others, let the nodes also serve \
-             clients without it, or use a client program (docs/reference/client-protocol.md)"
+             clients without it, or use a client program (docs/reference/clients.md)"
         ));
     }
     match (client.driver.as_deref(), &client.command) {

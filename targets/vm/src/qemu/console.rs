@@ -20,7 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How often an interrupt is sent again. Input is lost if it arrives while QEMU loads the machine.
 const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
 /// The advice if a machine fails for an unknown reason.
-pub const TRY_OTHERS: &str = "Try another kernel (--kernel FILE) or version of QEMU: see docs/guides/vm.md.";
+pub const TRY_OTHERS: &str =
+    "Try another kernel (--kernel FILE) or version of QEMU: see docs/reference/targets.md.";
 /// How messages of this program begin.
 const MESSAGE: &str = "tribunal: ";
 

@@ -167,7 +167,7 @@ impl Submission {
         match &kubectl.missing_rights(&rights)?[..] {
             [] => Ok(()),
             missing => Err(HarnessError::new(format!("use {}", kubectl.place()), may_not(missing))
-                .advise("Get the Role in docs/guides/kubernetes.md, or select another namespace.")),
+                .advise("Get the Role in docs/guides/sweeps.md, or select another namespace.")),
         }
     }
 

@@ -111,7 +111,7 @@ fn failure(condition: &Value, exit: Option<&Value>) -> HarnessError {
     let error = HarnessError::new("run the pods", why);
     if is_final {
         error.advise(format!(
-            "The image needs Tribunal {} in its PATH (docs/guides/kubernetes.md).",
+            "The image needs Tribunal {} in its PATH (docs/guides/sweeps.md).",
             env!("CARGO_PKG_VERSION")
         ))
     } else {
@@ -139,7 +139,7 @@ impl Events {
             if event["type"] == "Warning" && event["reason"] != "FailedScheduling" {
                 let error = HarnessError::new("start a pod", explanation(event));
                 found.warning = Some(if error.why.contains("PodSecurity") {
-                    error.advise("Use a namespace that permits the rights of this target, or another target (docs/guides/kubernetes.md).")
+                    error.advise("Use a namespace that permits the rights of this target, or another target (docs/guides/sweeps.md).")
                 } else {
                     error
                 });

@@ -45,7 +45,7 @@ pub fn remarks(home: &Path, sent: &BTreeSet<PathBuf>, store: &Path) -> Vec<Strin
     if !missing.is_empty() {
         let names = first_few(&missing, SHOWN);
         remarks.push(format!(
-            "from {home}, the pods do not get {names}; docs/guides/kubernetes.md says what is sent"
+            "from {home}, the pods do not get {names}; docs/guides/sweeps.md says what is sent"
         ));
     }
     if !links.is_empty() {

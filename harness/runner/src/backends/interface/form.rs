@@ -31,7 +31,7 @@ impl Form {
         let doing = if self == Form::Compose { "run a Compose file on" } else { "use --on" };
         let why = match self {
             Form::Compose => {
-                "it needs --on docker or --on sim; for other targets, describe its services as [[process]] (docs/reference/roles.md)"
+                "it needs --on docker or --on sim; for other targets, describe its services as [[process]] (docs/reference/definitions.md)"
             }
             Form::Manifests => {
                 "the system runs in pods: add --on kubernetes, which uses the current context of kubectl"

@@ -17,7 +17,7 @@ impl HostOptions {
     pub fn lines(&self) -> Result<Vec<HostLine>, HarnessError> {
         let file = self.hosts.as_deref().ok_or_else(|| {
             HarnessError::new("connect to hosts", "no hosts are given")
-                .advise("List them in a file and use --hosts FILE (docs/guides/ssh.md).")
+                .advise("List them in a file and use --hosts FILE (docs/reference/targets.md).")
         })?;
 
         // Logins, agents and nodes have different working directories.

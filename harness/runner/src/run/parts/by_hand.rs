@@ -3,7 +3,7 @@
 //! plan.
 //!
 //! Tests send their faults as JSON, and these last as long as the connection
-//! (docs/reference/fault-socket.md).
+//! (docs/reference/scenarios.md).
 //!
 //! A *caller* is one connection to the socket. It sends one line, and receives one line of JSON for each
 //! result, and then `done`. The faults of a plain list stay until a caller sends `heal`. Those of a JSON

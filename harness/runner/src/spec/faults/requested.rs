@@ -80,7 +80,7 @@ impl RequestedFaults {
                 RequestedFaults::of_plan(&plan.text(), spec, system, nodes, rng).map_err(|why| {
                     let name = plan.file().unwrap_or(Path::new("of the test"));
                     HarnessError::new(format!("follow the plan {}", name.display()), why)
-                        .advise("See docs/reference/plans.md for the format of plans.")
+                        .advise("See docs/reference/scenarios.md for the format of plans.")
                 })
             }
         }

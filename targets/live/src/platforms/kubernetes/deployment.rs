@@ -123,7 +123,7 @@ impl Deployment {
         };
         Some(HarnessError::new("deploy the system without touching what others own", why).advise(
             "Change that, accept it with the option in parentheses, or deploy the system yourself and test it with --namespace NAME \
-             (docs/guides/pods.md).",
+             (docs/reference/kubernetes.md).",
         ))
     }
 

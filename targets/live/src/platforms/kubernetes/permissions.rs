@@ -72,12 +72,12 @@ pub fn examine(pods: &HelperPods, is_unprivileged: bool) -> Result<Limits, Harne
             let context = kubectl.context().unwrap_or("of this pod");
             let error = HarnessError::new(format!("use a new namespace in the context {context}"), why);
             return Err(error.advise(
-                "Get the ClusterRole in docs/guides/pods.md, or test pods that run already with \
+                "Get the ClusterRole in docs/reference/kubernetes.md, or test pods that run already with \
                  --namespace NAME.",
             ));
         }
         return Err(HarnessError::new(format!("use {}", kubectl.place()), why)
-            .advise("Get the Role in docs/guides/pods.md."));
+            .advise("Get the Role in docs/reference/kubernetes.md."));
     }
 
     let helpers = if is_unprivileged {

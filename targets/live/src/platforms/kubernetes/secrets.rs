@@ -69,7 +69,7 @@ fn advice(names: &BTreeSet<&str>) -> String {
     let names: Vec<&str> = names.iter().copied().collect();
     format!(
         "The run needs the values to mask them in logs and answers. Get the right `get secrets` for {} \
-         (docs/guides/pods.md), or accept that the run may store them with --allow {ALLOWANCE}.",
+         (docs/reference/kubernetes.md), or accept that the run may store them with --allow {ALLOWANCE}.",
         names.join(", ")
     )
 }

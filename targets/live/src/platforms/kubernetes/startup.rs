@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 pub const OWN_IMAGE: &str = concat!(
     "The run needs an image with Tribunal ",
     env!("CARGO_PKG_VERSION"),
-    " in its PATH. Push one where the cluster can pull it, and name it with --tribunal-image (docs/guides/pods.md)."
+    " in its PATH. Push one where the cluster can pull it, and name it with --tribunal-image (docs/reference/kubernetes.md)."
 );
 
 /// How long an obstacle may last that Kubernetes sometimes overcomes by trying again.

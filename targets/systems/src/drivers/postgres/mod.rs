@@ -334,7 +334,7 @@ impl Postgres {
             ("read", &self.read, ":key"),
         ] {
             if !sql.contains(placeholder) {
-                return Err(format!("[client] {option} must use {placeholder} (docs/reference/drivers.md)"));
+                return Err(format!("[client] {option} must use {placeholder} (docs/reference/clients.md)"));
             }
         }
         Ok(self)
