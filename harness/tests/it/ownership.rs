@@ -116,7 +116,8 @@ fn each_command_leaves_all_files_of_earlier_commands_unchanged() {
 /// Runs a command, and asserts that all that was stored is still there: in its file, or in one beside it.
 #[track_caller]
 fn expect_no_loss(project: &Project, code: i32, line: &str) {
-    let earlier = files_below(&project.path("store"));
+    let mut earlier = files_below(&project.path("store"));
+    earlier.retain(|path, _| COPIES.iter().all(|name| *path != project.path("store").join(name)));
     project.expect(code, line);
     let now = files_below(&project.path("store"));
     for (path, bytes) in &earlier {

@@ -20,7 +20,7 @@ generates this page from the code.
 const MATRIX: &str = "# Workloads
 
 A workload decides which operations the clients send, and how their history is checked. Select one with `--workload`, as in
-`tribunal test raft --on sim --workload append`. To send other operations, see [Custom operations](checks.md#custom-operations).
+`tribunal test raft --on sim --workload append`. To send other operations, see [Custom operations](checks.md#operations).
 
 The table shows which consistency model a workload checks on each [protocol](protocols.md). By default, that is the strongest model that
 the protocol documents, and `--expect MODEL` selects another one. A *yes* means that the workload has only one [model](models.md). A dash
