@@ -245,3 +245,23 @@ fn soak_a_library_behind_maelstroms_protocol_gets_the_life_cycle() {
     project.shell("cargo build -q --target-dir target");
     project.run(&format!("{test} old-leader-gets-snapshot")).assert_out(1, &["state machine safety"]);
 }
+
+/// These protocols take a snapshot after 5,000 commands, and keep only the last 1,000.
+#[test]
+fn a_node_that_has_missed_a_whole_log_catches_up_by_a_snapshot() {
+    let project = Project::empty();
+    for fault in ["kill", "partition:isolate"] {
+        let steps = [
+            "load\nold = leader\nwait write",
+            &format!("{fault}:old\nwait write\nwait 4s\nrepair\nwait 1s\nstop load"),
+            // Only the node that was away can now complete a quorum.
+            "new = leader\nkill:new\nwait 2s\nstart load\nwait write\nwait 200ms",
+        ];
+        project.write("away.scenario", &steps.join("\n"));
+        for protocol in ["multipaxos", "zab-sync", "viewstamped"] {
+            let options =
+                "--nodes 3 --workload counter --rate 2500 --concurrency 50 --scenario away.scenario";
+            project.expect(0, &format!("test {protocol} --on sim --seed 1 {options}"));
+        }
+    }
+}

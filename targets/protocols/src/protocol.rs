@@ -202,6 +202,12 @@ impl Default for Timing {
     }
 }
 
+/// The number of executed commands in the log at which Multi-Paxos, Zab and Viewstamped Replication take a
+/// snapshot.
+pub(crate) const LONGEST_LOG: usize = 5000;
+/// The number of those commands that then stay in memory, for nodes that are only a little behind.
+pub(crate) const KEPT_IN_LOG: usize = 1000;
+
 /// When a node replaces old log entries by a snapshot of its state, and how it sends snapshots to other
 /// nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

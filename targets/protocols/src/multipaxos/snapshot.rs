@@ -6,19 +6,15 @@
 use super::record::Record;
 use super::role::RoleState;
 use super::{MultiPaxos, Output};
+use crate::protocol::{KEPT_IN_LOG, LONGEST_LOG};
 use crate::{Effect, Store};
 use history::Time;
-
-/// The number of commands in the log at which a node takes a snapshot.
-const LONGEST_LOG: usize = 5000;
-/// The number of commands that then stay in memory, for nodes that are only a little behind.
-const KEPT: usize = 1000;
 
 impl MultiPaxos {
     /// Replaces a long log by a snapshot.
     pub(super) fn compact(&mut self, out: &mut Output) {
         if self.log.len() >= LONGEST_LOG {
-            self.base += self.log.drain(..self.log.len() - KEPT).len() as u64;
+            self.base += self.log.drain(..self.log.len() - KEPT_IN_LOG).len() as u64;
             self.rewrite(out);
         }
     }

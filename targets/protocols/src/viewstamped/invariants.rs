@@ -79,6 +79,11 @@ impl Invariants {
             );
             return violated("committed prefixes agree", "Viewstamped Replication (2012), §8.1", explanation);
         }
+        // The replica has got a checkpoint in place of these operations.
+        if observed.committed < replica.log.dropped {
+            observed.committed = replica.log.dropped;
+            observed.digest = self.digest_of_dropped(replica);
+        }
         while observed.committed < replica.committed {
             let Some(entry) = replica.log.get(observed.committed) else { break };
             let digest = digest(observed.digest, entry);
@@ -110,13 +115,11 @@ impl Invariants {
             return Ok(());
         };
         let (last, witness, _) = self.committed[index];
-        let mut count = 0;
-        let mut all = None;
-        for entry in replica.log.iter().take(index + 1) {
-            count += 1;
+        let mut all = self.digest_of_dropped(replica);
+        for entry in (replica.log.dropped..=index).map_while(|index| replica.log.get(index)) {
             all = Some(digest(all, entry));
         }
-        if count <= index || all != Some(last) {
+        if index >= replica.log.dropped && all != Some(last) {
             let explanation = format!(
                 "{node} starts view {view} with {} operations, which differ from the {} that {witness} had committed",
                 replica.log.len(),
@@ -129,6 +132,12 @@ impl Invariants {
             );
         }
         Ok(())
+    }
+
+    /// Returns the hash of the operations that a replica has dropped, all of which some replica has executed.
+    fn digest_of_dropped(&self, replica: &Viewstamped) -> Option<Digest> {
+        let (digest, ..) = self.committed.get(replica.log.dropped.checked_sub(1)?)?;
+        Some(*digest)
     }
 
     fn check_execution(

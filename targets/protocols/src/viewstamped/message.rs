@@ -1,7 +1,7 @@
 //! The messages between replicas. § refers to *Viewstamped Replication Revisited*.
 
 use super::crash_vector::CrashVector;
-use crate::ClockReading;
+use crate::{ClockReading, Store};
 use history::{Call, CallId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -26,13 +26,16 @@ pub struct Message {
     pub body: Body,
 }
 
-/// The end of a log, without the first `after` operations, which the receiver has.
+/// The end of a log, without the first `after` operations, which the receiver has unless there is a
+/// checkpoint.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tail {
     /// The number of operations left out.
     pub after: usize,
     /// The operations after them.
     pub entries: Vec<LogEntry>,
+    /// The state after the operations left out, if the sender has dropped some that the receiver may lack.
+    pub checkpoint: Option<Box<Store>>,
 }
 
 impl Tail {
@@ -116,7 +119,7 @@ pub enum Body {
         /// The nonce of the request.
         nonce: u64,
         /// From the primary only: its log, and the number of committed operations. `None` from a backup.
-        state: Option<(Vec<LogEntry>, usize)>,
+        state: Option<(Tail, usize)>,
     },
     /// The reply to a [`Body::Recovery`] from a replica that is recovering, too. By these replies a replica
     /// detects that too many have lost their state.
@@ -194,7 +197,7 @@ impl fmt::Debug for Body {
                 write!(
                     f,
                     "RecoveryResponse nonce {nonce}: view {view}, log of {}, commit {commit}",
-                    log.len()
+                    log.length()
                 )
             }
             Body::AlsoRecovering { nonce, .. } => write!(f, "AlsoRecovering (nonce {nonce})"),

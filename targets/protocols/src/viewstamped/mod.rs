@@ -46,6 +46,7 @@
 //! * `normal.rs`: requests, prepares, commits, state transfer
 //! * `view_change.rs`: view changes
 //! * `recovery.rs`: recovery after a restart
+//! * `log.rs`: the log and checkpoints
 //! * `crash_vector.rs`: crash vectors
 //! * `status.rs`: the state that belongs to each status
 //! * `message.rs`, `record.rs`: messages and disk format
@@ -57,8 +58,7 @@
 //!
 //! ## What we left out
 //!
-//! * Checkpoints and garbage collection (§5.1): the whole log is kept, and a recovering replica is sent all
-//!   of it.
+//! * Checkpoints on disk, and their transfer in pieces (§5.1): a replica gets the whole state in one message.
 //! * Reads at the primary with leases, and at backups (§6.3): reads are operations.
 //! * Witnesses and batching (§6.1, §6.2), and reconfiguration (§7).
 //! * Clients that send a request to all replicas after a timeout: ours follow hints to the primary, or retry
@@ -66,6 +66,7 @@
 
 mod crash_vector;
 mod invariants;
+mod log;
 mod message;
 mod normal;
 mod record;
@@ -81,6 +82,7 @@ pub use record::Record;
 use crate::catalog::ProtocolInfo;
 use crate::{Bug, Effect, Input, Options, Protocol, RequestId, Role, Status, Store, majority};
 use history::{CallId, NodeId, Rng, Time};
+use log::Log;
 use status::{Primary, ReplicaStatus};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -103,7 +105,7 @@ pub struct Viewstamped {
     view: u64,
     /// The last view in which its status was normal.
     last_normal: u64,
-    log: Vec<LogEntry>,
+    log: Log,
     /// The number of committed operations, all of which are executed.
     committed: usize,
     store: Store,
@@ -165,7 +167,7 @@ impl Protocol for Viewstamped {
             crash_vector,
             view: 0,
             last_normal: 0,
-            log: Vec::new(),
+            log: Log::default(),
             committed: 0,
             store: Store::default(),
             status: ReplicaStatus::Starting,
@@ -180,6 +182,8 @@ impl Protocol for Viewstamped {
     }
 
     fn handle(&mut self, now: Time, input: Input<Message>, out: &mut Output) {
+        // The invariants have seen the operations of earlier steps, so only those may be dropped.
+        self.compact();
         match input {
             Input::Message { from, message } => self.receive(now, from, message, out),
             Input::Request { id, call_id, call } => self.request(now, id, (call_id, call), out),
@@ -260,12 +264,6 @@ impl Viewstamped {
         } else {
             ReplicaStatus::Backup
         }
-    }
-
-    /// Returns the log without the first `after` operations.
-    fn tail(&self, after: usize) -> Tail {
-        let after = after.min(self.log.len());
-        Tail { after, entries: self.log[after..].to_vec() }
     }
 
     fn others(&self) -> impl Iterator<Item = NodeId> {

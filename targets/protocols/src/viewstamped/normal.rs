@@ -175,13 +175,16 @@ impl Viewstamped {
     pub(super) fn handle_new_state(
         &mut self,
         now: Time,
-        (view, log, commit): (u64, Tail, usize),
+        (view, mut log, commit): (u64, Tail, usize),
         out: &mut Output,
     ) {
+        if matches!(self.status, ReplicaStatus::Backup) && view == self.view {
+            // A late reply must not replace operations that this backup has acknowledged since.
+            self.install(&mut log, self.log.len());
+        }
         match &self.status {
             ReplicaStatus::Backup if view == self.view && log.after <= self.log.len() => {
-                let known = self.log.len() - log.after;
-                self.log.extend(log.entries.into_iter().skip(known));
+                self.log.continue_with(self.log.len(), log);
                 self.execute(commit, out);
                 if let Some(primary) = self.leader() {
                     self.send(primary, Body::PrepareOk { view, op: self.log.len() }, out);
@@ -200,15 +203,15 @@ impl Viewstamped {
 
     /// Joins a view that has started, as a backup, and adopts the view's log. Committed operations are the
     /// same in every log.
-    pub(super) fn join_view(&mut self, now: Time, view: u64, log: Tail, out: &mut Output) {
+    pub(super) fn join_view(&mut self, now: Time, view: u64, mut log: Tail, out: &mut Output) {
+        self.install(&mut log, self.committed);
         if log.after > self.log.len() {
             return;
         }
         self.fail_waiting(out);
         // Planted bug old-operations-kept: where it has an operation already, it keeps that.
         let kept = if self.has(Bug::OldOperationsKept) { self.log.len() } else { log.after };
-        self.log.truncate(kept);
-        self.log.extend(log.entries.into_iter().skip(kept - log.after));
+        self.log.continue_with(kept, log);
         self.committed = self.committed.min(self.log.len());
         self.view = view;
         self.last_normal = view;

@@ -14,7 +14,7 @@
 //! clients are informed, and no replica serves any more. In a cluster of one or two replicas, none of which
 //! may fail, this happens as soon as one restarts.
 
-use super::message::{Body, LogEntry};
+use super::message::{Body, Tail};
 use super::status::{Recovery, ReplicaStatus, Response};
 use super::{Output, Viewstamped};
 use crate::Bug;
@@ -62,7 +62,7 @@ impl Viewstamped {
                 Body::RecoveryResponse { view: self.view, nonce, state: None }
             }
             ReplicaStatus::Primary(_) | ReplicaStatus::Backup => {
-                let state = Some((self.log.clone(), self.committed));
+                let state = Some((self.tail(0), self.committed));
                 Body::RecoveryResponse { view: self.view, nonce, state }
             }
             ReplicaStatus::Recovering(_) => Body::AlsoRecovering { nonce, round },
@@ -78,7 +78,7 @@ impl Viewstamped {
         now: Time,
         from: NodeId,
         (view, nonce): (u64, u64),
-        state: Option<(Vec<LogEntry>, usize)>,
+        state: Option<(Tail, usize)>,
         out: &mut Output,
     ) {
         let starts = self.starts_of(from);
@@ -87,9 +87,9 @@ impl Viewstamped {
         if nonce != own {
             return;
         }
-        let length = state.as_ref().map(|(log, _)| log.len());
+        let length = state.as_ref().map(|(log, _)| log.length());
         let is_newer = recovery.responses.get(&from).is_none_or(|known| {
-            let known_length = known.state.as_ref().map(|(log, _)| log.len());
+            let known_length = known.state.as_ref().map(|(log, _)| log.length());
             (known.view, known_length) < (view, length)
         });
         if is_newer {
@@ -116,8 +116,9 @@ impl Viewstamped {
             None => None,
         };
         let Some(response) = from.filter(|response| response.view == latest) else { return };
-        let Some((log, commit)) = response.state.take() else { return };
-        self.log = log;
+        let Some((mut log, commit)) = response.state.take() else { return };
+        self.install(&mut log, 0);
+        self.log.continue_with(log.after, log);
         // Planted bug view-forgotten: it does not restore the view number.
         self.view = if self.has(Bug::ViewForgotten) { 0 } else { latest };
         self.last_normal = self.view;

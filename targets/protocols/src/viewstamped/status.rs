@@ -1,6 +1,6 @@
 //! The status of a replica, with the state that exists only in each status.
 
-use super::message::{LogEntry, Tail};
+use super::message::Tail;
 use history::{NodeId, Time};
 use std::collections::BTreeMap;
 
@@ -83,5 +83,5 @@ pub(super) struct Response {
     pub(super) starts: u64,
     pub(super) view: u64,
     /// From the primary: its log, and the number of committed operations. `None` from a backup.
-    pub(super) state: Option<(Vec<LogEntry>, usize)>,
+    pub(super) state: Option<(Tail, usize)>,
 }

@@ -82,7 +82,7 @@ impl Viewstamped {
         let last_normal = self.last_normal;
         let commit = self.committed;
         if primary == self.me {
-            let log = Tail { after: self.log.len(), entries: Vec::new() };
+            let log = self.tail(self.log.len());
             let own = DoViewChange { starts: self.crash_vector.of(self.index), last_normal, log, commit };
             let ReplicaStatus::Changing(change) = &mut self.status else { return };
             change.logs.insert(self.me, own);
@@ -126,7 +126,6 @@ impl Viewstamped {
         // Planted bug longest-log-wins: it compares only the lengths.
         let by_length = self.has(Bug::LongestLogWins);
         let me = self.me;
-        let length = self.log.len();
         let ReplicaStatus::Changing(change) = &mut self.status else { return };
         if change.logs.len() < enough || !change.logs.contains_key(&me) {
             return;
@@ -144,12 +143,13 @@ impl Viewstamped {
                 best = other;
             }
         }
-        if best.log.after > length {
+        let mut log = best.log.clone();
+        self.install(&mut log, self.committed);
+        if log.after > self.log.len() {
             return;
         }
         let commit = logs.values().map(|message| message.commit).max().unwrap_or(0);
-        self.log.truncate(best.log.after);
-        self.log.extend(best.log.entries.iter().cloned());
+        self.log.continue_with(log.after, log);
         self.committed = self.committed.min(self.log.len());
         self.last_normal = self.view;
         let ReplicaStatus::Changing(change) = std::mem::replace(
@@ -183,7 +183,8 @@ impl Viewstamped {
     ) {
         let begins =
             view > self.view || view == self.view && matches!(self.status, ReplicaStatus::Changing(_));
-        if self.has_state() && begins && self.primary_of(view) == from && log.after <= self.committed {
+        let fits = log.after <= self.committed || log.checkpoint.is_some();
+        if self.has_state() && begins && self.primary_of(view) == from && fits {
             self.join_view(now, view, log, out);
             self.execute(commit, out);
         }

@@ -205,11 +205,17 @@ impl<const SYNC: bool> Zab<SYNC> {
 
     /// Sends missing transactions to a follower again.
     pub(super) fn handle_missing(&mut self, from: NodeId, (epoch, after): (u64, Zxid), out: &mut Output) {
-        let RoleState::Leading(leading) = &self.role else { return };
+        let RoleState::Leading(leading) = &mut self.role else { return };
         if leading.phase != Phase::Broadcast(epoch) || !leading.followers.contains_key(&from) {
             return;
         }
-        let txns = self.log.after(self.log.count_up_to(after));
+        let known = self.log.count_up_to(after);
+        if known < self.log.dropped() {
+            // Without pings the follower connects anew, and gets a snapshot in its synchronisation.
+            leading.followers.remove(&from);
+            return;
+        }
+        let txns = self.log.after(known);
         let txns = txns[..txns.len().min(BATCH)].to_vec();
         out.push(Effect::Send { to: from, message: Message::Propose { epoch, txns } });
     }

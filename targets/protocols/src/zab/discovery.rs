@@ -26,7 +26,7 @@ use super::log::{Txn, Zxid};
 use super::message::Message;
 use super::record::Record;
 use super::role::{Follower, Following, Phase, RoleState, Stage};
-use super::{Output, Zab};
+use super::{Output, Snapshot, Zab};
 use crate::{Bug, Effect};
 use history::{NodeId, Time};
 
@@ -218,11 +218,17 @@ impl<const SYNC: bool> Zab<SYNC> {
         let Some(epoch) = leading.phase.epoch() else { return };
         let Some(follower) = leading.followers.get_mut(&to) else { return };
         let Some(ends) = &follower.ends else { return };
-        let common = self.log.common_prefix(ends);
+        let mut common = self.log.common_prefix(ends);
         follower.gets_proposals = true;
+        let link = follower.link;
+        let mut snapshot = None;
+        if common < self.log.dropped() {
+            snapshot = Some(self.take_snapshot());
+            common = self.applied;
+        }
         let keep = self.log.zxid(common);
         let txns = self.log.after(common).to_vec();
-        let message = Message::NewLeader { link: follower.link, epoch, keep, txns };
+        let message = Message::NewLeader { link, epoch, snapshot, keep, txns };
         out.push(Effect::Send { to, message });
     }
 
@@ -232,7 +238,7 @@ impl<const SYNC: bool> Zab<SYNC> {
         now: Time,
         from: NodeId,
         (link, epoch): (u64, u64),
-        (keep, txns): (Zxid, Vec<Txn>),
+        (snapshot, keep, txns): (Option<Box<Snapshot>>, Zxid, Vec<Txn>),
         out: &mut Output,
     ) {
         let Some(following) = self.following(from, link) else { return };
@@ -240,7 +246,14 @@ impl<const SYNC: bool> Zab<SYNC> {
         match following.stage {
             Stage::AcceptedEpoch { epoch: accepted_epoch, .. } if accepted_epoch == epoch => {
                 following.stage = Stage::Synchronised(epoch);
-                self.adopt_history(epoch, keep, txns, out);
+                if let Some(snapshot) = snapshot {
+                    // The snapshot, the epoch and its history reach the disk together, in place of a record.
+                    self.install(*snapshot);
+                    self.adopt_history(epoch, keep, txns, &mut Vec::new());
+                    self.rewrite(out);
+                } else {
+                    self.adopt_history(epoch, keep, txns, out);
+                }
                 self.accept_early(out);
                 self.send_stage(out);
             }

@@ -79,6 +79,11 @@ impl Invariants {
             }
             observed.log.truncate(left);
         }
+        // The node has got a snapshot in place of these transactions, which some node has delivered.
+        if observed.applied < zab.log.dropped() {
+            observed.applied = zab.log.dropped();
+            observed.log = self.delivered.iter().take(observed.applied).map(|(digest, ..)| *digest).collect();
+        }
         for index in observed.log.len()..zab.log.len() {
             let Some(txn) = zab.log.get(index) else { break };
             let digest = digest(observed.log.last().copied(), txn);

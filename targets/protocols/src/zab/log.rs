@@ -80,9 +80,12 @@ pub enum Command {
 /// The history of a node (`f.h` in the paper), in memory: its transactions in order.
 ///
 /// Without a planted bug, zxids increase and have no gaps within an epoch, so two histories are equal up to
-/// the last zxid that both contain.
+/// the last zxid that both contain. Lengths and indexes count the transactions that a snapshot has replaced.
 #[derive(Debug, Default)]
 pub struct Log {
+    /// The number of transactions that a snapshot has replaced, and the last zxid of each epoch among them.
+    dropped: usize,
+    dropped_ends: Vec<Zxid>,
     txns: Vec<Txn>,
     truncations: u64,
     last_length: usize,
@@ -91,12 +94,17 @@ pub struct Log {
 impl Log {
     /// Returns the number of transactions.
     pub fn len(&self) -> usize {
-        self.txns.len()
+        self.dropped + self.txns.len()
+    }
+
+    /// Returns the number of transactions that a snapshot has replaced.
+    pub(super) fn dropped(&self) -> usize {
+        self.dropped
     }
 
     /// Whether the history is empty.
     pub fn is_empty(&self) -> bool {
-        self.txns.is_empty()
+        self.len() == 0
     }
 
     /// Returns the last zxid; zero if the history is empty.
@@ -104,38 +112,66 @@ impl Log {
         self.zxid(self.len())
     }
 
-    /// Returns the last zxid of the first `length` transactions; zero if `length` is 0 or the history is
-    /// shorter.
+    /// Returns the last zxid of the first `length` transactions; zero if `length` is 0, if the history is
+    /// shorter, or if later ones were dropped.
     pub fn zxid(&self, length: usize) -> Zxid {
-        length.checked_sub(1).and_then(|at| self.txns.get(at)).map_or_else(Zxid::default, |txn| txn.zxid)
+        if length == self.dropped {
+            return self.dropped_ends.last().copied().unwrap_or_default();
+        }
+        length.checked_sub(1).and_then(|at| self.get(at)).map_or_else(Zxid::default, |txn| txn.zxid)
     }
 
-    /// Returns the transactions after the first `length`; none if the history is not longer.
+    /// Returns the transactions after the first `length`; none if the history is not longer, or if some of
+    /// them were dropped.
     pub fn after(&self, length: usize) -> &[Txn] {
-        self.txns.get(length..).unwrap_or_default()
+        length.checked_sub(self.dropped).and_then(|from| self.txns.get(from..)).unwrap_or_default()
     }
 
-    /// Returns the transaction at this index, from 0; `None` after the end.
+    /// Returns the transaction at this index, from 0; `None` after the end, or if it was dropped.
     pub fn get(&self, index: usize) -> Option<&Txn> {
-        self.txns.get(index)
+        self.txns.get(index.checked_sub(self.dropped)?)
     }
 
-    /// Returns the number of transactions up to `zxid`.
+    /// Returns the number of transactions up to `zxid`; 0 if later ones were dropped.
     pub(super) fn count_up_to(&self, zxid: Zxid) -> usize {
-        self.txns.partition_point(|txn| txn.zxid <= zxid)
+        if zxid < self.zxid(self.dropped) {
+            return 0;
+        }
+        self.dropped + self.txns.partition_point(|txn| txn.zxid <= zxid)
     }
 
     /// Returns the last zxid of each epoch. This is all that another node needs to compare the history with
     /// its own.
     pub(super) fn ends(&self) -> Vec<Zxid> {
-        let mut ends: Vec<Zxid> = Vec::new();
-        let mut from = 0;
-        while let Some(txn) = self.txns.get(from) {
+        self.ends_up_to(self.len())
+    }
+
+    /// Like [`Log::ends`], for the first `length` transactions, which include the dropped ones.
+    pub(super) fn ends_up_to(&self, length: usize) -> Vec<Zxid> {
+        let mut ends = self.dropped_ends.clone();
+        let mut rest = &self.txns[..length - self.dropped];
+        while let Some(txn) = rest.first() {
             let epoch = txn.zxid.epoch;
-            from += self.txns[from..].partition_point(|txn| txn.zxid.epoch <= epoch);
-            ends.push(self.zxid(from));
+            let count = rest.partition_point(|txn| txn.zxid.epoch <= epoch).max(1);
+            ends.pop_if(|end| end.epoch == epoch);
+            ends.push(rest[count - 1].zxid);
+            rest = &rest[count..];
         }
         ends
+    }
+
+    /// Drops the first `length` transactions.
+    pub(super) fn drop_first(&mut self, length: usize) {
+        self.dropped_ends = self.ends_up_to(length);
+        self.txns.drain(..length - self.dropped);
+        self.dropped = length;
+    }
+
+    /// Replaces all transactions by `length` dropped ones, with the last zxid of each of their epochs.
+    pub(super) fn restart_after(&mut self, length: usize, ends: Vec<Zxid>) {
+        self.dropped = length;
+        self.dropped_ends = ends;
+        self.txns.clear();
     }
 
     /// Returns the length of the common prefix with another history, given the last zxid of each epoch there.
@@ -160,7 +196,7 @@ impl Log {
     /// Truncates the history to the first `length` transactions.
     pub(super) fn truncate(&mut self, length: usize) {
         if length < self.len() {
-            self.txns.truncate(length);
+            self.txns.truncate(length.saturating_sub(self.dropped));
             self.truncations += 1;
             self.last_length = length;
         }
@@ -208,6 +244,20 @@ mod tests {
         assert_eq!(common(&[(1, 1), (1, 2), (1, 3)]), 2, "transactions of only one history are not common");
         assert_eq!(common(&[(1, 1), (2, 1)]), 1, "transactions after a differing epoch are not common");
         assert_eq!(common(&[(2, 1)]), 0);
+    }
+
+    #[test]
+    fn dropped_transactions_still_count() {
+        let whole = log(&[(1, 1), (1, 2), (3, 1), (3, 2), (4, 1)]);
+        for dropped in 0..=whole.len() {
+            let mut short = log(&[(1, 1), (1, 2), (3, 1), (3, 2), (4, 1)]);
+            short.drop_first(dropped);
+            assert_eq!((short.len(), short.last(), short.ends()), (5, whole.last(), whole.ends()));
+            for length in 0..=whole.len() {
+                let expected = if length < dropped { 0 } else { length };
+                assert_eq!(short.common_prefix(&whole.ends_up_to(length)), expected, "{dropped}, {length}");
+            }
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The messages between Zab nodes.
 
 use super::log::{Command, Txn, Zxid};
+use super::snapshot::Snapshot;
 use history::wording::joined;
 use history::{CallId, NodeId, Outcome};
 use serde::{Deserialize, Serialize};
@@ -78,6 +79,8 @@ pub enum Message {
         link: u64,
         /// The leader's new epoch.
         epoch: u64,
+        /// The state up to `keep`, if the leader has dropped transactions that the follower lacks.
+        snapshot: Option<Box<Snapshot>>,
         /// The last transaction of its own history that the follower keeps.
         keep: Zxid,
         /// The transactions that come after `keep` in the leader's history.
@@ -192,8 +195,9 @@ impl fmt::Debug for Message {
                 let again = if *fresh { "" } else { " (again)" };
                 write!(f, "AckEpoch {epoch}{again}: epoch {current}, history {}", Zxids(ends))
             }
-            Message::NewLeader { epoch, keep, txns, .. } => {
-                write!(f, "NewLeader {epoch}: after {keep} comes {}", Numbers(txns))
+            Message::NewLeader { epoch, snapshot, keep, txns, .. } => {
+                let base = if snapshot.is_some() { "the snapshot of " } else { "" };
+                write!(f, "NewLeader {epoch}: after {base}{keep} comes {}", Numbers(txns))
             }
             Message::AckLeader { epoch, last, .. } => write!(f, "AckLeader {epoch}: up to {last}"),
             Message::UpToDate { epoch, committed, .. } => {

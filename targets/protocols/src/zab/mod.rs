@@ -55,6 +55,7 @@
 //! * `discovery.rs`: epochs and histories
 //! * `broadcast.rs`: proposals, acknowledgements, commits, pings
 //! * `client.rs`: requests, reads, sync, delivery
+//! * `snapshot.rs`: snapshots
 //! * `role.rs`: the state of each role
 //! * `log.rs`, `record.rs`, `message.rs`: history, disk format and messages
 //! * `invariants.rs`: the properties of the paper, checked over the whole cluster
@@ -64,7 +65,7 @@
 //!
 //! ## What we left out
 //!
-//! * Snapshots: the whole history is kept in memory and on disk.
+//! * Fuzzy snapshots, and their transfer in pieces: a snapshot is taken at once, and sent in one message.
 //! * Observers, dynamic reconfiguration, and ZooKeeper's tree of znodes, with watches and ephemeral nodes.
 //! * Sessions that move between servers (see above), and sessions that expire.
 //! * The paper's channels, which are reliable and ordered while they are open. Ours may lose, duplicate and
@@ -80,11 +81,13 @@ mod log;
 mod message;
 mod record;
 mod role;
+mod snapshot;
 
 pub use invariants::Invariants;
 pub use log::{Command, Log, Txn, Zxid};
 pub use message::{Message, ServerState, Vote};
 pub use record::Record;
+pub use snapshot::Snapshot;
 
 use crate::catalog::{ProtocolInfo, TOLERATED_BY_QUORUMS};
 use crate::{Bug, Effect, Input, Options, Protocol, Role, Status, Store, majority};
@@ -185,7 +188,7 @@ impl<const SYNC: bool> Protocol for Zab<SYNC> {
         now: Time,
         rng: Rng,
     ) -> Zab<SYNC> {
-        let Recovered { accepted, current, log } = Recovered::read(disk);
+        let Recovered { accepted, current, log, store } = Recovered::read(disk);
         let mut zab = Zab {
             me,
             peers: founders.to_vec(),
@@ -193,9 +196,9 @@ impl<const SYNC: bool> Protocol for Zab<SYNC> {
             rng,
             accepted,
             current,
+            applied: log.dropped(),
             log,
-            applied: 0,
-            store: Store::default(),
+            store,
             role: RoleState::Stopped,
             round: 1,
             final_vote: None,
@@ -213,6 +216,8 @@ impl<const SYNC: bool> Protocol for Zab<SYNC> {
 
     fn handle(&mut self, now: Time, input: Input<Message>, out: &mut Output) {
         self.now = now;
+        // The invariants have seen the transactions of earlier steps, so only those may be dropped.
+        self.compact(out);
         match input {
             Input::Message { from, message } => self.receive(now, from, message, out),
             Input::Request { id, call_id, call } => self.request(id, (call_id, call), out),
@@ -283,8 +288,8 @@ impl<const SYNC: bool> Zab<SYNC> {
             Message::AckEpoch { link, epoch, fresh, current, ends } => {
                 self.handle_ack_epoch(now, from, (link, epoch, fresh), (current, ends), out);
             }
-            Message::NewLeader { link, epoch, keep, txns } => {
-                self.handle_new_leader(now, from, (link, epoch), (keep, txns), out);
+            Message::NewLeader { link, epoch, snapshot, keep, txns } => {
+                self.handle_new_leader(now, from, (link, epoch), (snapshot, keep, txns), out);
             }
             Message::AckLeader { link, epoch, last } => {
                 self.handle_ack_leader(now, from, (link, epoch, last), out)

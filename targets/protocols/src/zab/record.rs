@@ -1,6 +1,8 @@
 //! The records that a Zab node writes to disk.
 
 use super::log::{Log, Txn, Zxid};
+use super::snapshot::Snapshot;
+use crate::Store;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -28,6 +30,8 @@ pub enum Record {
         /// The transaction, with its number.
         txn: Txn,
     },
+    /// The state that replaces the beginning of the history. Only the first record can be one.
+    Snapshot(Box<Snapshot>),
 }
 
 impl fmt::Debug for Record {
@@ -41,6 +45,7 @@ impl fmt::Debug for Record {
                 f.write_str(&txns.join(", "))
             }
             Record::Append { txn } => write!(f, "{txn}"),
+            Record::Snapshot(snapshot) => write!(f, "snapshot of {} transactions", snapshot.length),
         }
     }
 }
@@ -53,6 +58,8 @@ pub(super) struct Recovered {
     /// The current epoch, to which the history belongs.
     pub(super) current: u64,
     pub(super) log: Log,
+    /// The state after the transactions that the history has dropped.
+    pub(super) store: Store,
 }
 
 impl Recovered {
@@ -70,6 +77,10 @@ impl Recovered {
                     }
                 }
                 Record::Append { txn } => found.log.push(txn),
+                Record::Snapshot(snapshot) => {
+                    found.log.restart_after(snapshot.length, snapshot.ends);
+                    found.store = snapshot.store;
+                }
             }
         }
         found
