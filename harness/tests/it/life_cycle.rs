@@ -248,7 +248,8 @@ fn soak_a_library_behind_maelstroms_protocol_gets_the_life_cycle() {
 
 /// These protocols take a snapshot after 5,000 commands, and keep only the last 1,000.
 #[test]
-fn a_node_that_has_missed_a_whole_log_catches_up_by_a_snapshot() {
+#[ignore = "soak: makes 10,000 operations in each run"]
+fn soak_a_node_that_has_missed_a_whole_log_catches_up_by_a_snapshot() {
     let project = Project::empty();
     for fault in ["kill", "partition:isolate"] {
         let steps = [

@@ -166,7 +166,7 @@ fn a_fault_by_hand_that_hits_nothing_makes_heal_or_else_up_exit_with_2() {
         format!("{fault}/limit; curl -s http://$TRIBUNAL_HOST_LEDGER:7000/limit; $0 fault heal || exit 9");
 
     let ended = run_script(&bank, &format!("{hit}; {fault}/other; $0 fault heal; test $? = 2"));
-    ended.assert_transcript(0, &["left out: nothing"]);
+    ended.assert_transcript(0, &["skipped: nothing"]);
     let ended = run_script(&bank, &format!("{hit}; {fault}/other"));
     ended.assert_transcript(2, &["1 fault was skipped or doubtful"]);
 }
