@@ -70,8 +70,8 @@ fn a_race_is_found_from_a_document_and_repeats_exactly() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and Redis"]
-fn commands_of_redis_are_compared_across_a_restart() {
+#[ignore = "soak: needs ptrace, namespaces and Redis, and takes long"]
+fn soak_commands_of_redis_are_compared_across_a_restart() {
     let project = Project::votes(
         r#"name = "store"
         nodes = 1

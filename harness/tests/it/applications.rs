@@ -148,8 +148,8 @@ fn a_worker_that_cannot_start_and_a_missing_model_are_mistakes_and_no_anomalies(
 }
 
 #[test]
-#[ignore = "real: needs Python"]
-fn a_check_that_fails_or_hangs_is_never_a_violation() {
+#[ignore = "soak: needs Python, and takes long"]
+fn soak_a_check_that_fails_or_hangs_is_never_a_violation() {
     let with = |checks: &[&str]| {
         let sections =
             checks.iter().zip(0..).map(|(check, at)| format!("[[check]]\nname = \"c{at}\"\n{check}\n"));
@@ -209,8 +209,8 @@ fn names_resolve_and_faults_hit_roles() {
 }
 
 #[test]
-#[ignore = "real: needs namespaces and Python"]
-fn a_test_suite_finds_a_retry_that_is_not_idempotent_and_ends_with_a_killed_run() {
+#[ignore = "soak: needs namespaces and Python, and takes long"]
+fn soak_a_test_suite_finds_a_retry_that_is_not_idempotent_and_ends_with_a_killed_run() {
     let project = Project::votes(VOTES.split("[client]").next().unwrap());
     let pause =
         |at: u32| format!(r#"[{at}.5, {{"pause": {{"these": [1]}}}}], [{}, {{"repair": "pause"}}]"#, at + 4);

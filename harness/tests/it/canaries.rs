@@ -132,8 +132,8 @@ fn single_runs_and_their_errors_leak_no_canary() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and Python"]
-fn a_bug_is_shrunk_and_replayed_without_a_canary() {
+#[ignore = "soak: needs ptrace, namespaces and Python, and takes long"]
+fn soak_a_bug_is_shrunk_and_replayed_without_a_canary() {
     let mut project = kv();
     let test = format!("kv.toml {} --on sim --seed 1 --workload atomic", options());
     project.test("invalid test", 1, &format!("test {test} --scenario lost.scenario"));
@@ -193,8 +193,8 @@ fn commands_with_many_runs_leak_no_canary() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and Python"]
-fn suites_and_logins_leak_no_canary() {
+#[ignore = "soak: needs ptrace, namespaces and Python, and takes long"]
+fn soak_suites_and_logins_leak_no_canary() {
     let mut project = kv();
     let suite = format!("-- {SUITE} TRIBUNAL_HOST_N1 {SECRETS_OF_SUITE}");
     project.test(
@@ -245,8 +245,8 @@ fn a_cluster_that_is_up_leaks_no_canary() {
 }
 
 #[test]
-#[ignore = "real: needs root, Docker, Compose and Python"]
-fn containers_of_a_compose_file_leak_no_canary() {
+#[ignore = "soak: needs root, Docker, Compose and Python, and takes long"]
+fn soak_containers_of_a_compose_file_leak_no_canary() {
     let image = PythonImage::make();
     let mut project = Project::with(&["compose.yaml", "server.py", "suite.py"]);
     project.plant(".env", &format!("IMAGE={}\nRELAY=<compose_dotenv>\n", image.0));
@@ -319,8 +319,8 @@ fn requested_variables(project: &mut Project, sources: &[(&str, &str)]) -> Vec<(
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and Python"]
-fn a_portable_file_shows_its_bug_elsewhere_once_it_has_its_secrets() {
+#[ignore = "soak: needs ptrace, namespaces and Python, and takes long"]
+fn soak_a_portable_file_shows_its_bug_elsewhere_once_it_has_its_secrets() {
     let mut author = kv();
     author.plant("token", "<private_file>\n");
     fs::set_permissions(author.path("token"), Permissions::from_mode(0o600)).unwrap();
@@ -363,8 +363,8 @@ fn a_portable_file_shows_its_bug_elsewhere_once_it_has_its_secrets() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and Python"]
-fn a_sweep_shrinks_a_finding_and_tries_it_again_with_the_secrets_of_its_options() {
+#[ignore = "soak: needs ptrace, namespaces and Python, and takes long"]
+fn soak_a_sweep_shrinks_a_finding_and_tries_it_again_with_the_secrets_of_its_options() {
     let mut project = kv();
     let sweep = format!("sweep kv.toml {} --on sim --seeds 1 {LOAD}", options());
     let found = project.test("sweep", 1, &format!("{sweep} --nemesis crash:lost --nemesis-interval 500ms"));

@@ -147,8 +147,8 @@ fn containers_are_cleaned_up_after_the_controller_is_killed() {
 }
 
 #[test]
-#[ignore = "real: needs root, FUSE and sshd"]
-fn ssh_hosts_are_cleaned_up_after_the_controller_is_killed() {
+#[ignore = "soak: needs root, FUSE and sshd, and takes long"]
+fn soak_ssh_hosts_are_cleaned_up_after_the_controller_is_killed() {
     let directory = TempDir::new().expect("there is a temporary directory");
     let machines = SshHosts::up(directory.path());
     let remote_dir = format!("/var/tmp/tribunal-promise-{}", std::process::id());

@@ -104,7 +104,8 @@ fn soak_a_lease_on_a_monotonic_clock_is_safe_within_its_assumed_drift_and_unsafe
 }
 
 #[test]
-fn a_cluster_that_elects_no_leader_is_down_but_not_unsafe() {
+#[ignore = "soak: takes long"]
+fn soak_a_cluster_that_elects_no_leader_is_down_but_not_unsafe() {
     let store = TempDir::new().unwrap();
     let options = "--environment three-regions --scenarios leader-crash --runs 1 --rate 10";
     let cell = &compare(&format!("raft:election_timeout=50ms {options}"), store.path())[0][0];

@@ -431,8 +431,8 @@ fn processes(texts: &[&str]) -> Vec<u32> {
 }
 
 #[test]
-#[ignore = "real: needs root, Docker and .ci/static"]
-fn containers_of_a_user_are_restored_after_the_controller_is_killed() {
+#[ignore = "soak: needs root, Docker and .ci/static, and takes long"]
+fn soak_containers_of_a_user_are_restored_after_the_controller_is_killed() {
     let program = static_program();
     let mut faulty = FaultyContainers::make(program);
     faulty.controller.kill().expect("it can be killed");

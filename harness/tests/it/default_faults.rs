@@ -65,8 +65,8 @@ fn a_protocol_gets_six_kinds_of_faults_and_its_acknowledged_writes_are_read_befo
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and Python"]
-fn a_write_that_is_stored_a_millisecond_after_its_answer_is_lost_in_each_kind_of_workload() {
+#[ignore = "soak: needs ptrace, namespaces and Python, and takes long"]
+fn soak_a_write_that_is_stored_a_millisecond_after_its_answer_is_lost_in_each_kind_of_workload() {
     let project = store("'kill'");
     project.replace("service.py", WRITE, &format!("threading.Timer(0.001, lambda: {WRITE}).start()"));
     // A sync would delay the answer until the write is stored.
@@ -83,8 +83,8 @@ fn a_write_that_is_stored_a_millisecond_after_its_answer_is_lost_in_each_kind_of
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and Python"]
-fn an_anomaly_of_an_api_is_shrunk_if_only_a_later_fault_causes_it() {
+#[ignore = "soak: needs ptrace, namespaces and Python, and takes long"]
+fn soak_an_anomaly_of_an_api_is_shrunk_if_only_a_later_fault_causes_it() {
     let project = store("'kill', 'pause'");
     project.write("sabotage", "forgets");
     project.expect(1, &format!("{TEST} --time-limit 2s --workload api"));

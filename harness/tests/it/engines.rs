@@ -167,8 +167,8 @@ const FAULTS: [&str; 11] = [
 ];
 
 #[test]
-#[ignore = "real: needs root, Docker with Compose, rootlesskit, curl and .ci/static"]
-fn each_fault_takes_effect_with_a_rootless_engine() {
+#[ignore = "soak: needs root, Docker with Compose, rootlesskit, curl and .ci/static, and takes long"]
+fn soak_each_fault_takes_effect_with_a_rootless_engine() {
     Stack::new(Some("rootless")).each_fault_takes_effect(&FAULTS);
 }
 

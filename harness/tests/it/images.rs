@@ -141,8 +141,8 @@ fn containers_run_the_test_commands_of_antithesis_and_their_layers_lose_power() 
 }
 
 #[test]
-#[ignore = "real: needs root, Docker, Compose and Redis"]
-fn the_habits_of_teams_work_in_simulated_containers_as_with_an_engine() {
+#[ignore = "soak: needs root, Docker, Compose and Redis, and takes long"]
+fn soak_the_habits_of_teams_work_in_simulated_containers_as_with_an_engine() {
     let services @ Services(project) =
         &Services::with_image_of(&format!("{OF_STORE} /usr/share/zoneinfo/UTC"));
     services.shell("echo WORD=sesame >>.env");
@@ -161,8 +161,8 @@ fn the_habits_of_teams_work_in_simulated_containers_as_with_an_engine() {
 }
 
 #[test]
-#[ignore = "real: needs root, Docker, Compose and Redis"]
-fn one_of_the_containers_is_the_workload_or_runs_the_suite() {
+#[ignore = "soak: needs root, Docker, Compose and Redis, and takes long"]
+fn soak_one_of_the_containers_is_the_workload_or_runs_the_suite() {
     let services @ Services(project) = &Services::with_image_of(OF_STORE);
     let test = "test --compose workload.yaml --seed 1 --time-limit 2s";
     let sound =

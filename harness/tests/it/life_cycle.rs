@@ -106,7 +106,8 @@ fn an_interruption_names_its_step_and_is_not_tested_beyond_the_last_one() {
 }
 
 #[test]
-fn the_next_sweep_goes_on_with_other_interruptions() {
+#[ignore = "soak: takes long"]
+fn soak_the_next_sweep_goes_on_with_other_interruptions() {
     let project = Project::empty();
     for _ in 0..2 {
         let swept = project.expect(0, "sweep two-phase --seeds 1 --jobs 1").out;
@@ -134,8 +135,8 @@ fn soak_the_protocols_pass_all_interruptions() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces, Python and curl"]
-fn each_operation_of_a_definition_must_complete() {
+#[ignore = "soak: needs ptrace, namespaces, Python and curl, and takes long"]
+fn soak_each_operation_of_a_definition_must_complete() {
     let project = members();
     let test = "test members.toml --on sim --seed 1 --scenario a.scenario";
     let mistakes = [

@@ -191,8 +191,8 @@ fn a_power_cut_of_nodes_without_files_is_doubtful() {
 }
 
 #[test]
-#[ignore = "real: needs Python and ptrace"]
-fn a_lost_broadcast_shrinks_to_the_broadcast_and_its_reads() {
+#[ignore = "soak: needs Python and ptrace, and takes long"]
+fn soak_a_lost_broadcast_shrinks_to_the_broadcast_and_its_reads() {
     let project = Project::of_script(include_str!("maelstrom/gossip.py"));
     let line = "maelstrom test -w broadcast --bin node --node-count 2 --rate 20 --time-limit 4 --seed 1";
     project.expect(1, &format!("{line} --nemesis partition --nemesis-interval 1"));
@@ -241,8 +241,8 @@ fn a_node_keeps_its_data_after_a_kill_and_has_its_own_clock() {
 }
 
 #[test]
-#[ignore = "real: needs Python and ptrace"]
-fn a_mistake_of_a_learner_is_named_with_the_node_the_line_and_the_rule() {
+#[ignore = "soak: needs Python and ptrace, and takes long"]
+fn soak_a_mistake_of_a_learner_is_named_with_the_node_the_line_and_the_rule() {
     let after_init = |code: &str| format!("{ECHO}    if body['type'] == 'echo':\n        {code}\n");
     let stray = r#"print('{"src":"n0","dest":"c1","body":{"type":"hello"}}', flush=True)"#;
     for (text, code, expected) in [

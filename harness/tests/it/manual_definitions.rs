@@ -152,8 +152,8 @@ fn soak_etcd_runs_as_a_service_on_ssh_hosts() {
 }
 
 #[test]
-#[ignore = "real: needs root, PostgreSQL, ptrace and namespaces"]
-fn postgresql_gets_the_isolation_level_and_the_statements() {
+#[ignore = "soak: needs root, PostgreSQL, ptrace and namespaces, and takes long"]
+fn soak_postgresql_gets_the_isolation_level_and_the_statements() {
     let project = Project::open_to_all();
     let definition = [
         "name = 'level'\nnodes = 1\nprocess = [{ use = 'postgres' }]\nguarantees.append = 'serializable'\n"
@@ -170,8 +170,8 @@ fn postgresql_gets_the_isolation_level_and_the_statements() {
 }
 
 #[test]
-#[ignore = "real: needs root, PostgreSQL, python3, ptrace and namespaces"]
-fn postgresql_is_migrated_and_checked_as_a_role() {
+#[ignore = "soak: needs root, PostgreSQL, python3, ptrace and namespaces, and takes long"]
+fn soak_postgresql_is_migrated_and_checked_as_a_role() {
     let project = Project::open_to_all();
     let definition = [
         "name = 'shop'\nclient = { driver = 'postgres', role = 'db' }\nguarantees.set = 'all'\n".to_owned(),

@@ -78,7 +78,7 @@ command = ["python3", "-uc", """
 import json, sys
 for line in sys.stdin:
     operation = json.loads(line)
-    print(json.dumps({"id": operation["id"], "type": "ok" if operation["f"] in ("setup", "read") else "fail"}))
+    print(json.dumps({"id": operation["id"], "type": "ok", "value": None}))
 """]
 [guarantees]
 register = "linearizable"
@@ -97,7 +97,9 @@ fn notes_after(intent: &str, kind: &str) -> Vec<String> {
         ("notes", ""),
     ]);
 
-    let args = "test machines.toml --on netns --plan plan.json --time-limit 120s --rate 1 --concurrency 1";
+    // Faults wait for the first acknowledged write, so the client pretends that all succeeds.
+    let args = "test machines.toml --on netns --plan plan.json --time-limit 120s --rate 1 --concurrency 1 \
+                --fail-fast=false";
     let mut test = project.command(args).spawn().expect("the program starts");
     let notes = || project.read("notes");
     wait_until("the connection has ended", || notes().contains("closed") || notes().contains("reset"));

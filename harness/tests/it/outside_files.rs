@@ -104,8 +104,8 @@ fn a_real_power_cut_that_reaches_no_file_is_doubtful() {
 }
 
 #[test]
-#[ignore = "real: needs root, FUSE, namespaces and Python"]
-fn a_working_directory_on_the_disk_loses_what_was_not_synced() {
+#[ignore = "soak: needs root, FUSE, namespaces and Python, and takes long"]
+fn soak_a_working_directory_on_the_disk_loses_what_was_not_synced() {
     for (target, directory) in [("sim", IN_DATA), ("sim", "directory = '{{ data }}/a/b'"), ("local", IN_DATA)]
     {
         let more = format!("{directory}\nsetup = ['sh', '-c', 'echo 99 0 >state']");
@@ -184,8 +184,8 @@ fn damage_and_disk_faults_do_not_count_on_an_empty_disk() {
 }
 
 #[test]
-#[ignore = "real: needs namespaces and Python"]
-fn the_files_of_an_earlier_run_are_named_as_the_cause_of_anomalies() {
+#[ignore = "soak: needs namespaces and Python, and takes long"]
+fn soak_the_files_of_an_earlier_run_are_named_as_the_cause_of_anomalies() {
     for (target, habit) in
         [("sim", "appends"), ("sim", "reopens"), ("local", "appends"), ("local", "reopens")]
     {

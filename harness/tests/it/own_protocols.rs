@@ -84,8 +84,8 @@ fn the_scenario_of_the_guide_shows_that_a_server_blocks() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and Python"]
-fn wrong_records_of_a_sound_system_give_no_verdict() {
+#[ignore = "soak: needs ptrace, namespaces and Python, and takes long"]
+fn soak_wrong_records_of_a_sound_system_give_no_verdict() {
     for (ledger, reason) in [
         ("[]", "a record `began`"),
         ("[] if options.name == 'n2' else records", "the records of n2 have no `voted_yes`"),

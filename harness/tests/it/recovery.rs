@@ -34,8 +34,8 @@ fn a_system_that_never_works_again_is_invalid_with_its_log_and_its_threads() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace and namespaces"]
-fn a_slow_recovery_a_usual_failure_and_a_fault_beyond_the_promise_are_no_anomalies() {
+#[ignore = "soak: needs ptrace and namespaces, and takes long"]
+fn soak_a_slow_recovery_a_usual_failure_and_a_fault_beyond_the_promise_are_no_anomalies() {
     let project = stalls(IN_MAINTENANCE);
     project.expect(0, &format!("{TEST} --set bug=slow"));
     assert!(project.expect(0, &format!("{TEST} --set bug=noisy")).err.contains("server of updates"));
@@ -108,8 +108,8 @@ fn stall(project: &Project) -> String {
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and Python"]
-fn a_stall_without_faults_is_checked_again_shrunk_and_replayed() {
+#[ignore = "soak: needs ptrace, namespaces and Python, and takes long"]
+fn soak_a_stall_without_faults_is_checked_again_shrunk_and_replayed() {
     let project = registers();
     project.expect(1, &format!("{REGISTERS} --time-limit 1s --nemesis none --set design=fills-up"));
     assert_eq!(stall(&project), "writes never succeed again");

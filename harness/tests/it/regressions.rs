@@ -130,8 +130,8 @@ fn check_fixes_of_pair(project: &Project, options: &str, bug: &str) {
 }
 
 #[test]
-#[ignore = "real: needs ptrace and namespaces"]
-fn a_longer_timeout_does_not_fix_a_bug_that_a_strike_has_shown() {
+#[ignore = "soak: needs ptrace and namespaces, and takes long"]
+fn soak_a_longer_timeout_does_not_fix_a_bug_that_a_strike_has_shown() {
     let project = Project::empty();
     project.write(
         "calls.json",
@@ -147,8 +147,8 @@ fn a_longer_timeout_does_not_fix_a_bug_that_a_strike_has_shown() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace and namespaces"]
-fn a_longer_timeout_does_not_fix_a_bug_that_a_delay_has_shown() {
+#[ignore = "soak: needs ptrace and namespaces, and takes long"]
+fn soak_a_longer_timeout_does_not_fix_a_bug_that_a_delay_has_shown() {
     let project = Project::empty();
     let steps = "n1: write x -> ok\npackets:delay=400ms:all\nn1: write x, within 5s\nn2: read x\nrepair\nn1: write x -> ok";
     project.write("late.scenario", &format!("test pair.toml --on sim\n{steps}"));

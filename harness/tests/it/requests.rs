@@ -144,8 +144,8 @@ fn names_fail_to_resolve_or_resolve_late_only_during_their_fault() {
 }
 
 #[test]
-#[ignore = "real: needs Python, curl and namespaces"]
-fn the_default_faults_find_a_retry_that_is_not_idempotent_and_a_worker_that_gives_up() {
+#[ignore = "soak: needs Python, curl and namespaces, and takes long"]
+fn soak_the_default_faults_find_a_retry_that_is_not_idempotent_and_a_worker_that_gives_up() {
     let bank = bank();
     let line = "test bank.toml --on sim --seed 2 --time-limit 20s --rate 10 --concurrency 2";
     bank.run(line).assert_transcript(0, &["each node worked within"]);

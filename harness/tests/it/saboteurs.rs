@@ -123,8 +123,8 @@ fn built_in_workload() {
 }
 
 #[test]
-#[ignore = "real: needs Python"]
-fn built_in_workload_on_real_processes() {
+#[ignore = "soak: needs Python, and takes long"]
+fn soak_built_in_workload_on_real_processes() {
     // With few keys, chance may overwrite each of them before it is read again, and leave no evidence.
     let workload = "--workload atomic --rate 100 --keys 40";
     let line = format!("test service.toml --on local --seed 1 --timeout 5s {RESTART} {workload}");
@@ -250,8 +250,8 @@ fn soak_search() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces and Python"]
-fn regression_test() {
+#[ignore = "soak: needs ptrace, namespaces and Python, and takes long"]
+fn soak_regression_test() {
     // This run has no needless call, so the shrinker has little to try.
     let project = project();
     project.write("sabotage", "forgets");

@@ -56,15 +56,15 @@ fn the_read_from_the_old_leader_is_stale_only_with_the_bug() {
 }
 
 #[test]
-#[ignore = "real: needs root, Docker and .ci/static"]
-fn the_read_from_the_old_leader_is_stale_in_containers() {
+#[ignore = "soak: needs root, Docker and .ci/static, and takes long"]
+fn soak_the_read_from_the_old_leader_is_stale_in_containers() {
     static_program();
     check_old_leader("--on docker --nodes 3 --seed 1");
 }
 
 #[test]
-#[ignore = "real: needs root, FUSE and sshd"]
-fn the_read_from_the_old_leader_is_stale_on_ssh_hosts() {
+#[ignore = "soak: needs root, FUSE and sshd, and takes long"]
+fn soak_the_read_from_the_old_leader_is_stale_on_ssh_hosts() {
     let directory = tempfile::tempdir().unwrap();
     let hosts = SshHosts::up(directory.path());
     check_old_leader(&format!("--on ssh --nodes 3 --seed 1 {}", hosts.args().join(" ")));

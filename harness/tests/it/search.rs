@@ -99,8 +99,8 @@ fn a_strike_hits_a_protocol_in_its_role_and_is_refused_where_it_cannot() {
 }
 
 #[test]
-#[ignore = "real: needs ptrace, namespaces, Go and Python"]
-fn a_hold_shows_a_race_in_each_language_and_changes_nothing_before_it() {
+#[ignore = "soak: needs ptrace, namespaces, Go and Python, and takes long"]
+fn soak_a_hold_shows_a_race_in_each_language_and_changes_nothing_before_it() {
     for (build, file) in BUILDS.into_iter().zip(["c", "py", "go", "rs"]) {
         let project = sets(build);
         let test = |code, strikes: &str| {

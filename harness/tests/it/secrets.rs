@@ -125,8 +125,8 @@ fn an_anomaly_and_a_failed_start_quote_no_secret() {
 }
 
 #[test]
-#[ignore = "real: needs python3"]
-fn a_command_gets_its_secret_again_from_the_environment() {
+#[ignore = "soak: needs python3, and takes long"]
+fn soak_a_command_gets_its_secret_again_from_the_environment() {
     let project = Echo::new();
     // It fails only after its two trials, so that the run is recorded.
     let script = "echo \"$1\" >> arguments; echo \"refused: $1\"; [ $(wc -l < arguments) -le 2 ]";

@@ -50,8 +50,8 @@ fn soak_each_transaction_has_its_isolation_level_behind_pgbouncer() {
 }
 
 #[test]
-#[ignore = "real: needs root, PostgreSQL, ptrace and namespaces"]
-fn a_response_of_postgres_with_a_billion_bytes_is_refused() {
+#[ignore = "soak: needs root, PostgreSQL, ptrace and namespaces, and takes long"]
+fn soak_a_response_of_postgres_with_a_billion_bytes_is_refused() {
     let project = Project::open_to_all();
     let read = "SELECT repeat('1', 100000) FROM generate_series(1, 10000) WHERE :key IS NOT NULL";
     let definition = format!(

@@ -162,8 +162,8 @@ fn crash_points_are_refused_where_they_cannot_be_reached() {
 }
 
 #[test]
-#[ignore = "real: needs Redis and namespaces"]
-fn shrinking_warns_if_the_message_of_a_check_has_changed() {
+#[ignore = "soak: needs Redis and namespaces, and takes long"]
+fn soak_shrinking_warns_if_the_message_of_a_check_has_changed() {
     let project = Project::votes(
         r#"name = "store"
         nodes = 1

@@ -104,8 +104,8 @@ fn the_first_chapters_show_what_the_program_prints() {
 }
 
 #[test]
-#[ignore = "real: needs python3"]
-fn the_bug_of_the_tutorial_is_found_shrunk_reported_and_fixed() {
+#[ignore = "soak: needs python3, and takes long"]
+fn soak_the_bug_of_the_tutorial_is_found_shrunk_reported_and_fixed() {
     follow(&OWN_SERVICE);
 }
 

@@ -27,8 +27,8 @@ fn firewall(rule: &str) -> String {
 }
 
 #[test]
-#[ignore = "real: needs root, sshd, tcsh and fish"]
-fn any_login_shell_and_any_greeting_work() {
+#[ignore = "soak: needs root, sshd, tcsh and fish, and takes long"]
+fn soak_any_login_shell_and_any_greeting_work() {
     let shells = "if [ $host = 1 ]; then shell=/usr/bin/tcsh; else shell=/usr/bin/fish; fi";
     expect(0, shells, TEST, &[]);
     expect(0, shells, "clean", &[]);
@@ -36,8 +36,8 @@ fn any_login_shell_and_any_greeting_work() {
 }
 
 #[test]
-#[ignore = "real: needs root, sshd and sudo"]
-fn a_hardened_host_is_named_with_its_remedy() {
+#[ignore = "soak: needs root, sshd and sudo, and takes long"]
+fn soak_a_hardened_host_is_named_with_its_remedy() {
     expect(2, "shell=/usr/sbin/nologin", "doctor", &["not available", "login shell"]);
     expect(2, "mount -t tmpfs -o noexec tmpfs /run/remote", "doctor", &["noexec", "--remote-dir"]);
     expect(2, "mount -t tmpfs -o size=1m tmpfs /run/remote", "doctor", &["No space left", "--remote-dir"]);
@@ -50,8 +50,8 @@ fn a_hardened_host_is_named_with_its_remedy() {
 }
 
 #[test]
-#[ignore = "real: needs root, sshd and nft"]
-fn a_firewall_is_named_with_the_ports_to_open() {
+#[ignore = "soak: needs root, sshd and nft, and takes long"]
+fn soak_a_firewall_is_named_with_the_ports_to_open() {
     let from_here = "reach m2 at 10.57.0.2:7002 from this machine";
     expect(2, &firewall("tcp dport 7002 drop"), "doctor", &[from_here, "no answer", "firewall"]);
     let between_hosts = firewall("ip saddr 10.57.0.1 reject");
@@ -59,8 +59,8 @@ fn a_firewall_is_named_with_the_ports_to_open() {
 }
 
 #[test]
-#[ignore = "real: needs root, sshd, nft and Python"]
-fn only_the_ports_that_a_definition_needs_must_be_open() {
+#[ignore = "soak: needs root, sshd, nft and Python, and takes long"]
+fn soak_only_the_ports_that_a_definition_needs_must_be_open() {
     let project =
         crate::first_server::project(&format!("nodes = 2\n{}", crate::first_server::CLIENT), &[("", "")]);
     let closed = run_in(&project, &firewall("tcp dport 7000 reject"), "doctor app.toml");
@@ -71,8 +71,8 @@ fn only_the_ports_that_a_definition_needs_must_be_open() {
 }
 
 #[test]
-#[ignore = "real: needs root, sshd and nft"]
-fn a_translated_address_is_named_with_the_addresses_of_the_host() {
+#[ignore = "soak: needs root, sshd and nft, and takes long"]
+fn soak_a_translated_address_is_named_with_the_addresses_of_the_host() {
     let translated = "if [ $host = 2 ]; then
         nft 'add table ip nat; add chain ip nat in { type nat hook prerouting priority -100; }
             add rule ip nat in ip daddr 10.57.0.22 dnat to 10.57.0.2'

@@ -126,8 +126,8 @@ time.sleep(600)
 "#;
 
 #[test]
-#[ignore = "real: needs Docker with Compose"]
-fn containers_of_compose_files_get_their_overrides_and_stop_signal_but_not_the_data_of_the_user() {
+#[ignore = "soak: needs Docker with Compose, and takes long"]
+fn soak_containers_of_compose_files_get_their_overrides_and_stop_signal_but_not_the_data_of_the_user() {
     let image = PythonImage::make();
     let project = Project::votes("");
     for name in ["ledger", "seen"].iter() {

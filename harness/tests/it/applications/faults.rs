@@ -48,8 +48,8 @@ fn faults(project: &Project) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "real: needs Python"]
-fn a_fault_of_the_definition_is_injected_observed_and_repaired_or_the_verdict_is_unknown() {
+#[ignore = "soak: needs Python, and takes long"]
+fn soak_a_fault_of_the_definition_is_injected_observed_and_repaired_or_the_verdict_is_unknown() {
     let project = project();
     let test = |faults: &str| format!("test app.toml {}", QUIET.replace("--nemesis none", faults));
     let ended = project.expect(0, &test("--nemesis mark,pause@voting"));
@@ -93,8 +93,8 @@ fn a_restart_has_the_new_settings_and_a_restore_only_the_new_data() {
 }
 
 #[test]
-#[ignore = "real: needs namespaces and Python"]
-fn faults_by_hand_cut_off_clients_and_leave_a_plan_that_repeats_them() {
+#[ignore = "soak: needs namespaces and Python, and takes long"]
+fn soak_faults_by_hand_cut_off_clients_and_leave_a_plan_that_repeats_them() {
     let project = project();
     let script = r#"set -e; reaches() { timeout $2 python3 votes.py request $1 total; }
         $1 fault partition:clients/web1 kill:web2

@@ -49,8 +49,8 @@ fn a_suite_that_aborts_hangs_or_skips_its_tests_under_a_fault_is_no_evidence() {
 }
 
 #[test]
-#[ignore = "real: needs Python"]
-fn a_suite_that_fails_before_any_fault_is_not_announced_as_a_violation() {
+#[ignore = "soak: needs Python, and takes long"]
+fn soak_a_suite_that_fails_before_any_fault_is_not_announced_as_a_violation() {
     let project = Project::votes(STORE);
     // It passes its two trials.
     project.write("suite.sh", "echo >> runs; test $(wc -l < runs) -le 2");

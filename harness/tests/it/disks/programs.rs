@@ -120,8 +120,8 @@ fn a_definition_selects_the_harsher_model() {
 }
 
 #[test]
-#[ignore = "real: needs root, FUSE and Python"]
-fn an_option_selects_the_model_and_runs_from_before_the_choice_are_repeated_with_the_harsher_one() {
+#[ignore = "soak: needs root, FUSE and Python, and takes long"]
+fn soak_an_option_selects_the_model_and_runs_from_before_the_choice_are_repeated_with_the_harsher_one() {
     let project = project("[cluster]\ndisk_model = \"posix\"\n", "", POWER_CUT);
     assert!(history_of(&project, &format!("{TEST} --disk-model ext4")).contains("disk model ext4"));
 
