@@ -107,9 +107,10 @@ fn soak_a_lease_on_a_monotonic_clock_is_safe_within_its_assumed_drift_and_unsafe
 #[ignore = "soak: takes long"]
 fn soak_a_cluster_that_elects_no_leader_is_down_but_not_unsafe() {
     let store = TempDir::new().unwrap();
-    let options = "--environment three-regions --scenarios leader-crash --runs 1 --rate 10";
-    let cell = &compare(&format!("raft:election_timeout=50ms {options}"), store.path())[0][0];
-    assert_eq!(cell["aimed"]["unreplicated-write"], "unknown", "{cell}");
+    let options = "--environment three-regions --scenarios leader-crash --runs 1";
+    let result = run_line(&format!("compare raft:election_timeout=50ms {options}"), store.path());
+    result.assert_out(0, &["does not recover in leader-crash."]);
+    assert!(!result.out.contains("UNSAFE"), "{}", result.out);
 }
 
 #[test]

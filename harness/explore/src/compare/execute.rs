@@ -137,7 +137,7 @@ impl Cell {
                 }
             };
 
-            let verdict = if is_aimed { aimed::verdict(&result) } else { result.verdict() };
+            let verdict = if is_aimed { aimed::verdict(&result) } else { safety(&result) };
             let is_invalid = verdict == Verdict::Invalid;
             let failure = result.failure.take();
             let is_complete = result.history.began(Phase::Done).is_some();
@@ -181,7 +181,7 @@ impl Cell {
                 self.link_to(&result);
                 let directory = result.run_directory.path.clone();
                 let is_failed = is_invalid || failure.is_some();
-                let worse = Example { verdict: result.verdict(), served, directory, is_failed };
+                let worse = Example { verdict, served, directory, is_failed };
                 if let Some(replaced) = example.replace(worse).filter(|replaced| !replaced.is_failed) {
                     let _ = fs::remove_dir_all(replaced.directory);
                 }
@@ -281,6 +281,15 @@ fn keep_or_delete(
     }
     let _ = fs::remove_dir_all(&result.run_directory.path);
     Ok(())
+}
+
+/// Returns the verdict of a run with load on the safety of its system. One that is only stuck is down, and
+/// not unsafe.
+fn safety(result: &RunResult) -> Verdict {
+    match result.verdict() {
+        Verdict::Invalid => aimed::verdict(result).max(Verdict::Unknown),
+        verdict => verdict,
+    }
 }
 
 #[cfg(test)]

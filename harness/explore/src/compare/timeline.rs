@@ -13,6 +13,9 @@ const SHORTEST_OUTAGE: f64 = 0.25;
 /// by chance.
 const WRITES_IN_OUTAGE: f64 = 12.0;
 
+/// Chance has only one try for the gap with which the first fault begins, so fewer writes suffice there.
+const WRITES_IN_FIRST_OUTAGE: f64 = 7.0;
+
 /// Between distant zones, an outage must last as long as this many usual writes take. All clients may wait
 /// for one write at the same time.
 const LATENCIES_IN_OUTAGE: f64 = 2.0;
@@ -241,7 +244,11 @@ fn outages(writes: &[&Operation], first_fault: f64, end: f64) -> Vec<Period> {
         }
     }
     let quick = quantile(latencies, 0.5).unwrap_or_default();
-    let shortest = SHORTEST_OUTAGE.max(WRITES_IN_OUTAGE * usual).max(LATENCIES_IN_OUTAGE * quick).min(end);
+    let shortest = |period: &Period| {
+        let is_first = first_fault < end && period.from <= first_fault && first_fault < period.to;
+        let writes = if is_first { WRITES_IN_FIRST_OUTAGE } else { WRITES_IN_OUTAGE };
+        SHORTEST_OUTAGE.max(writes * usual).max(LATENCIES_IN_OUTAGE * quick).min(end)
+    };
 
     let mut times: Vec<_> =
         writes.iter().filter_map(|op| Some(op.success?.min(end))).chain([0.0, end]).collect();
@@ -249,7 +256,7 @@ fn outages(writes: &[&Operation], first_fault: f64, end: f64) -> Vec<Period> {
     times
         .windows(2)
         .map(|pair| Period { from: pair[0], to: pair[1] })
-        .filter(|period| period.seconds() >= shortest)
+        .filter(|period| period.seconds() >= shortest(period))
         .collect()
 }
 
@@ -270,6 +277,17 @@ mod tests {
         }
         let outages = Timeline::new(&writes, Vec::new(), 10.0, 100.0).outages;
         assert_eq!(outages, [period(3.99 + 0.5, 6.5)]);
+    }
+
+    #[test]
+    fn a_failover_counts_at_a_rate_at_which_such_a_gap_elsewhere_is_chance() {
+        let mut writes = Vec::new();
+        for number in (0..16).chain(26..40).chain(50..80) {
+            let begin = f64::from(number) / 8.0;
+            writes.push(Operation { begin, success: Some(begin), is_write: true });
+        }
+        let outages = Timeline::new(&writes, vec![period(2.0, 9.0)], 10.0, 8.0).outages;
+        assert_eq!(outages, [period(1.875, 3.25)]);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use super::matrix::{HEALTHY_PERCENT, MIN_LEAD, row_of_costs};
 use super::table::number;
 use crate::compare::measure::{Metric, Spread};
 use crate::compare::scenario::{NO_FAULT, RANDOM};
+use crate::compare::timeline::Timeline;
 use crate::compare::{Cell, Comparison, Row};
 use checkers::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +35,12 @@ pub fn sentences(comparison: &Comparison) -> Vec<String> {
     }
     let answer = Answer { comparison, names: names(comparison) };
     let mut sentences = answer.safety();
-    sentences.extend(answer.by_column(is_stuck, "stays down until the repair", "stay down until the repair"));
+    sentences.extend(answer.by_column(never_recovers, "does not recover", "do not recover"));
+    sentences.extend(answer.by_column(
+        |cell| is_stuck(cell) && !never_recovers(cell),
+        "stays down until the repair",
+        "stay down until the repair",
+    ));
     sentences.extend(answer.blocking());
     sentences.extend(answer.by_column(
         is_partly_up,
@@ -68,6 +74,11 @@ fn is_unsafe(cell: &Cell) -> bool {
 
 fn is_stuck(cell: &Cell) -> bool {
     2 * cell.timelines.iter().filter(|run| run.is_down_until_repair()).count() > cell.timelines.len()
+}
+
+/// Returns whether the runs of a cell stay down after the repair too.
+fn never_recovers(cell: &Cell) -> bool {
+    is_stuck(cell) && cell.timelines.iter().all(Timeline::ends_in_outage)
 }
 
 fn is_partly_up(cell: &Cell) -> bool {
@@ -254,6 +265,7 @@ impl Answer<'_> {
         }
 
         let best = ranked.iter().filter(|(_, spread)| lowest.most >= (1.0 - MIN_LEAD) * spread.least);
+        let last_of_best = best.clone().next_back().map_or(lowest.median, |(_, spread)| spread.median);
         let best: Vec<usize> = best.map(|(column, _)| *column).collect();
         let [low, high] = [lowest, highest].map(|spread| number(spread.median));
         if ranked.len() == 1 {
@@ -270,8 +282,13 @@ impl Answer<'_> {
         }
         let factor = highest.median / lowest.median;
         let times = if factor.is_finite() { format!(", {factor:.1} times as much") } else { String::new() };
+        let low = match number(last_of_best) {
+            _ if metric == Metric::UnavailableMs && last_of_best == 0.0 => "too short to count".to_owned(),
+            last if last == low => format!("{low}{unit}"),
+            last => format!("{low} to {last}{unit}"),
+        };
         Some(format!(
-            "{subject} is lowest with {}: {low}{unit}. It is highest with {}: {high}{unit}{times}.",
+            "{subject} is lowest with {}: {low}. It is highest with {}: {high}{unit}{times}.",
             self.listed(&best),
             self.names[worst]
         ))
