@@ -309,18 +309,19 @@ mod tests {
 
     #[test]
     fn a_short_outage_does_not_hide_that_the_last_operations_failed() {
-        let timeout = |process| Event::Complete {
-            process: ProcessId(process),
-            outcome: Outcome::Unknown(UnknownReason::Timeout),
-        };
-        let summary = |last: &dyn Fn(u32) -> Event| {
+        let timeout = Outcome::Unknown(UnknownReason::Timeout);
+        for (outcome, is_named) in [(timeout, true), (Outcome::Ok(Reply::Read(None)), false)] {
             let mut events = vec![(0, Event::Phase(Phase::Main)), (1, read(0)), (2, ok(0))];
-            events.push((3, Event::Phase(Phase::Final)));
-            events.extend([(4, read(1)), (5, last(1)), (6, read(2)), (7, last(2))]);
-            Availability.report(&at_millis(events)).summary
-        };
-        assert!(summary(&timeout).ends_with("; after the main phase, 2 of 2 operations did not succeed"));
-        assert!(!summary(&ok).contains("after the main phase"));
+            events.extend([(3, Event::Phase(Phase::Final)), (4, read(1)), (4, read(2))]);
+            for process in [ProcessId(1), ProcessId(2)] {
+                events.push((5, Event::Complete { process, outcome: outcome.clone() }));
+            }
+
+            let summary = Availability.report(&at_millis(events)).summary;
+
+            let remark = "; after the main phase, 2 of 2 operations did not succeed";
+            assert_eq!(summary.ends_with(remark), is_named, "{summary}");
+        }
     }
 
     /// One success at 100 ms; a kill at 200 ms while a call is under way that then succeeds; a call that

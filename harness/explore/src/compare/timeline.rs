@@ -244,11 +244,7 @@ fn outages(writes: &[&Operation], first_fault: f64, end: f64) -> Vec<Period> {
         }
     }
     let quick = quantile(latencies, 0.5).unwrap_or_default();
-    let shortest = |period: &Period| {
-        let is_first = first_fault < end && period.from <= first_fault && first_fault < period.to;
-        let writes = if is_first { WRITES_IN_FIRST_OUTAGE } else { WRITES_IN_OUTAGE };
-        SHORTEST_OUTAGE.max(writes * usual).max(LATENCIES_IN_OUTAGE * quick).min(end)
-    };
+    let shortest = SHORTEST_OUTAGE.max(LATENCIES_IN_OUTAGE * quick);
 
     let mut times: Vec<_> =
         writes.iter().filter_map(|op| Some(op.success?.min(end))).chain([0.0, end]).collect();
@@ -256,7 +252,11 @@ fn outages(writes: &[&Operation], first_fault: f64, end: f64) -> Vec<Period> {
     times
         .windows(2)
         .map(|pair| Period { from: pair[0], to: pair[1] })
-        .filter(|period| period.seconds() >= shortest(period))
+        .filter(|period| {
+            let is_first = period.from <= first_fault && first_fault < period.to;
+            let writes = if is_first { WRITES_IN_FIRST_OUTAGE } else { WRITES_IN_OUTAGE };
+            period.seconds() >= shortest.max(writes * usual).min(end)
+        })
         .collect()
 }
 
