@@ -159,7 +159,10 @@ fn a_power_cut_of_a_stateless_role_counts_if_another_role_has_files() {
         let project = project(&[], "");
         project.write("app.toml", &definition(&[file], proxy).replace("roles.store = 1", ""));
         project.write("plan.json", r#"[["1s", "crash:proxy"], ["1.1s", "repair:crash"]]"#);
-        follow_plan(&project, target, code);
+        // Real timing may overwrite each of a few keys before it is read, and then the crash is not tested.
+        let options = OPTIONS.replace("--keys 8", "--keys 40");
+        let line = format!("test app.toml --on {target} {options} --first-start synced --plan plan.json");
+        project.expect(code, &line);
         assert_eq!(has_installed(&project), code == 0);
     }
 }
