@@ -63,11 +63,10 @@ impl LogPage {
 
     /// Returns a part of `ledger`, the whole log of `node`: the records after the first `after` ones, at most
     /// [`LogPage::LONGEST`].
-    pub fn of(node: NodeId, ledger: &[Record], after: u64) -> LogPage {
-        let begin = usize::try_from(after).unwrap_or(usize::MAX).min(ledger.len());
-        let rest = &ledger[begin..];
-        let records = rest[..rest.len().min(LogPage::LONGEST)].to_vec();
-        LogPage { node, more: records.len() < rest.len(), records }
+    pub fn of<'l>(node: NodeId, ledger: impl IntoIterator<Item = &'l Record>, after: u64) -> LogPage {
+        let mut rest = ledger.into_iter().skip(usize::try_from(after).unwrap_or(usize::MAX));
+        let records = rest.by_ref().take(LogPage::LONGEST).cloned().collect();
+        LogPage { node, more: rest.next().is_some(), records }
     }
 }
 

@@ -11,6 +11,7 @@ pub mod commit;
 #[cfg(test)]
 mod commit_costs;
 pub mod gossip;
+mod journal;
 pub mod multipaxos;
 mod names;
 pub mod notation;
@@ -32,6 +33,7 @@ pub mod wire;
 pub mod zab;
 
 pub use bug::Bug;
+pub use journal::Journal;
 pub use names::{commits_across_nodes, is_leaderless, name_in_catalog};
 pub use protocol::{
     ClusterInvariants, Compaction, Effect, Input, LockChange, Options, Protocol, RequestId, Role, Status,

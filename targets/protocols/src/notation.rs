@@ -57,6 +57,7 @@ pub fn raft_record(record: &Record, call: CallText) -> String {
         Record::Snapshot { snapshot, base, .. } => {
             format!("snapshot up to {}, log after {}", position(snapshot.last), position(*base))
         }
+        Record::OpaqueState(bytes) => format!("opaque state of {} bytes", bytes.len()),
         Record::Truncate { from } => format!("truncate from {from}"),
     }
 }

@@ -1,7 +1,7 @@
 //! The interface of a protocol core: inputs, effects, options and status.
 
 use crate::catalog::ProtocolInfo;
-use crate::{Bug, Variant};
+use crate::{Bug, Journal, Variant};
 use history::{
     Call, CallId, InvariantViolation, Membership, MembershipChange, NodeId, Outcome, Reply, Rng, Time,
 };
@@ -48,6 +48,19 @@ pub trait Protocol: Sized + Send + 'static {
         now: Time,
         rng: Rng,
     ) -> Self;
+
+    /// Does the same as [`Protocol::boot`] in the simulator, which keeps the `journal` between two boots. A
+    /// protocol whose records grow without bound can use that to read each of them only once.
+    fn boot_from(
+        me: NodeId,
+        founders: &[NodeId],
+        journal: &mut Journal<Self::Record>,
+        options: Options,
+        now: Time,
+        rng: Rng,
+    ) -> Self {
+        Self::boot(me, founders, journal.records().to_vec(), options, now, rng)
+    }
 
     /// Returns the locks that the last input has taken or released; `None` unless the protocol commits
     /// transactions across groups of replicas.
@@ -202,8 +215,8 @@ impl Default for Timing {
     }
 }
 
-/// The number of executed commands in the log at which Multi-Paxos, Zab and Viewstamped Replication take a
-/// snapshot.
+/// The number of executed commands in the log at which Multi-Paxos, Zab, Viewstamped Replication and the
+/// groups of `sharded` take a snapshot.
 pub(crate) const LONGEST_LOG: usize = 5000;
 /// The number of those commands that then stay in memory, for nodes that are only a little behind.
 pub(crate) const KEPT_IN_LOG: usize = 1000;

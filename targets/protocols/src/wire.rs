@@ -16,11 +16,15 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 /// # Errors
 /// Returns a description of the problem if the bytes are invalid, too short or too long.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    match postcard::take_from_bytes(bytes) {
-        Ok((value, [])) => Ok(value),
-        Ok((_, rest)) => Err(format!("unexpected bytes after the message or record: {}", rest.len())),
-        Err(error) => Err(error.to_string()),
+    match decode_first(bytes)? {
+        (value, []) => Ok(value),
+        (_, rest) => Err(format!("unexpected bytes after the message or record: {}", rest.len())),
     }
+}
+
+/// Decodes a value, and returns it with the bytes that follow it.
+pub(crate) fn decode_first<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), String> {
+    postcard::take_from_bytes(bytes).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

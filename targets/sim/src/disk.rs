@@ -1,12 +1,13 @@
 //! The simulated disk of a node: durable records and unsynced writes.
 
 use history::{Rng, Unsynced};
+use protocols::Journal;
 
 /// The simulated disk of a node. It holds one log of records, which behaves like a write-ahead log with
 /// checksums: recovery reads up to the first record that is missing or torn, and truncates the log there.
 #[derive(Debug)]
 pub struct Disk<R> {
-    durable: Vec<R>,
+    durable: Journal<R>,
     unsynced: Vec<R>,
     /// Whether the unsynced records replace the durable ones, instead of following them.
     rewriting: bool,
@@ -31,7 +32,13 @@ pub struct CrashLoss {
 impl<R: Clone> Disk<R> {
     /// Creates an empty disk.
     pub fn new() -> Disk<R> {
-        Disk { durable: Vec::new(), unsynced: Vec::new(), rewriting: false, flipped: None, rotten: None }
+        Disk {
+            durable: Vec::new().into(),
+            unsynced: Vec::new(),
+            rewriting: false,
+            flipped: None,
+            rotten: None,
+        }
     }
 
     /// Writes a record to the page cache. It is not durable before [`Disk::sync`].
@@ -75,7 +82,7 @@ impl<R: Clone> Disk<R> {
             damage.lost = self.finish_or_drop_rewrite(unsynced, rng);
             return damage;
         }
-        let synced = self.durable.len();
+        let synced = self.len();
         // `whole` counts the unsynced records that have reached the disk without a gap.
         let mut whole = 0;
         let tears = unsynced == Some(Unsynced::Torn) && !self.unsynced.is_empty();
@@ -96,7 +103,7 @@ impl<R: Clone> Disk<R> {
         }
         self.unsynced.truncate(whole);
         self.sync();
-        debug_assert!(self.durable.len() >= synced, "a power cut has lost synced records");
+        debug_assert!(self.len() >= synced, "a power cut has lost synced records");
         damage
     }
 
@@ -111,24 +118,25 @@ impl<R: Clone> Disk<R> {
         std::mem::take(&mut self.unsynced).len()
     }
 
-    /// Returns the records that a node finds when it boots. A damaged last record is taken for a torn write,
+    /// Checks the records before a node boots. A damaged last record is taken for a torn write,
     /// which was never acknowledged, and is cut off. A damaged record before intact ones cannot be a torn
     /// write.
     ///
     /// # Errors
     /// If a record before intact ones is damaged: its number, from 0.
-    pub fn recover(&mut self) -> Result<Vec<R>, usize> {
+    pub fn recover(&mut self) -> Result<(), usize> {
         match self.flipped.into_iter().chain(self.rotten).min() {
-            Some(at) if at + 1 < self.durable.len() => Err(at),
-            Some(at) => Ok(self.truncate(at)),
-            None => Ok(self.copy()),
+            Some(at) if at + 1 < self.len() => return Err(at),
+            Some(at) => self.truncate(at),
+            None => {}
         }
+        Ok(())
     }
 
     /// Flips a bit of a random durable record, which [`Disk::recover`] then finds damaged.
     /// [`Disk::restore_bit`] undoes it. Returns the record's number, from 0; `None` if there is no record.
     pub fn flip_bit(&mut self, rng: &mut Rng) -> Option<usize> {
-        let records = self.durable.len() as u64;
+        let records = self.len() as u64;
         self.flipped = (records > 0).then(|| rng.below(records) as usize);
         self.flipped
     }
@@ -137,7 +145,7 @@ impl<R: Clone> Disk<R> {
     /// write, and returns the record's number, from 0. `None` if there is no such record, if one has rotted
     /// already, or if the log is about to be replaced.
     pub fn rot(&mut self, rng: &mut Rng) -> Option<usize> {
-        let others = self.durable.len().saturating_sub(1) as u64;
+        let others = self.len().saturating_sub(1) as u64;
         if others == 0 || self.rotten.is_some() || self.rewriting {
             return None;
         }
@@ -152,36 +160,44 @@ impl<R: Clone> Disk<R> {
 
     /// Returns a copy of the durable records, to which the disk can be rolled back later.
     pub fn copy(&self) -> Vec<R> {
-        self.durable.clone()
+        self.durable.records().to_vec()
     }
 
     /// Rolls the disk back to an earlier copy of its durable records, and returns how many records fewer
     /// there are now.
     pub fn restore(&mut self, copy: Vec<R>) -> usize {
-        let before = self.durable.len();
-        self.durable = copy;
+        let before = self.len();
+        self.durable = copy.into();
         self.flipped = None;
         self.rotten = None;
-        before.saturating_sub(self.durable.len())
+        before.saturating_sub(self.len())
     }
 
-    /// Removes all durable records but the first `records`, and returns those. Unsynced records stay.
-    pub fn truncate(&mut self, records: usize) -> Vec<R> {
+    /// Removes all durable records but the first `records`. Unsynced records stay.
+    pub fn truncate(&mut self, records: usize) {
         self.durable.truncate(records);
         self.flipped = self.flipped.filter(|at| *at < records);
         self.rotten = self.rotten.filter(|at| *at < records);
-        self.copy()
     }
 
     /// Returns the number of durable records.
     pub fn len(&self) -> usize {
-        self.durable.len()
+        self.durable.records().len()
+    }
+
+    /// Returns the durable records, from which a node boots after [`Disk::recover`].
+    pub fn journal(&mut self) -> &mut Journal<R> {
+        &mut self.durable
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn recovered(disk: &mut Disk<u32>) -> Result<Vec<u32>, usize> {
+        disk.recover().map(|()| disk.copy())
+    }
 
     fn written() -> Disk<u32> {
         let mut disk = Disk::new();
@@ -207,7 +223,7 @@ mod tests {
                 } else {
                     disk.kill(&mut rng);
                 }
-                let found = disk.recover().unwrap();
+                let found = recovered(&mut disk).unwrap();
                 assert!(found.len() >= 5 && found.iter().copied().eq(0..found.len() as u32));
                 seen.insert((power, found.len()));
             }
@@ -228,7 +244,7 @@ mod tests {
                 if !power {
                     disk.kill(&mut rng);
                 }
-                let found = disk.recover().unwrap();
+                let found = recovered(&mut disk).unwrap();
                 assert!(found == [20, 21, 22] && lost == 0 || found == [0, 1, 2, 3, 4], "{found:?}");
                 seen.insert((power, found.len()));
             }
@@ -243,11 +259,11 @@ mod tests {
         for seed in 0..50 {
             let mut disk = written();
             let at = disk.flip_bit(&mut Rng::new(seed)).unwrap();
-            match disk.recover() {
+            match recovered(&mut disk) {
                 Err(found) => {
                     assert_eq!(found, at);
                     assert!(disk.restore_bit());
-                    assert_eq!(disk.recover(), Ok((0..5).collect()));
+                    assert_eq!(recovered(&mut disk), Ok((0..5).collect()));
                     refused += 1;
                 }
                 Ok(found) => {
@@ -268,11 +284,11 @@ mod tests {
             let mut rng = Rng::new(seed);
             let at = disk.rot(&mut rng).unwrap();
             disk.kill(&mut rng);
-            assert_eq!(disk.recover(), Err(at));
+            assert_eq!(recovered(&mut disk), Err(at));
             assert!(!disk.restore_bit() && disk.rot(&mut rng).is_none());
-            assert_eq!(disk.recover(), Err(at), "the damage is still there");
-            let cut = disk.truncate(at);
-            assert_eq!((disk.recover(), cut), (Ok((0..at as u32).collect()), (0..at as u32).collect()));
+            assert_eq!(recovered(&mut disk), Err(at), "the damage is still there");
+            disk.truncate(at);
+            assert_eq!(recovered(&mut disk), Ok((0..at as u32).collect()));
             places.insert(at);
         }
         assert_eq!(places, (0..4).collect(), "the last durable record is spared");

@@ -74,7 +74,7 @@ impl<P: Protocol> Simulation<P> {
             }
             FileCorruption::Truncate { permille, .. } => {
                 let cut = (records * usize::from(*permille)).div_ceil(1000);
-                let _rest = machine.disk.truncate(records.saturating_sub(cut));
+                machine.disk.truncate(records.saturating_sub(cut));
                 fact!("records-lost", "the last {lost} of its {records} records cut off", lost = cut, records)
             }
             // Handled by `rot` and `roll_back`.

@@ -470,15 +470,16 @@ impl<P: Protocol> Simulation<P> {
             return;
         }
         machine.starting = false;
-        let disk = match machine.disk.recover() {
-            Ok(disk) => disk,
+        match machine.disk.recover() {
+            Ok(()) => {}
             // Planted bug rot-taken-for-torn: the log is truncated at the damage, although the records after
             // it were acknowledged.
             Err(record) if options.bug == Some(Bug::RotTakenForTorn) => machine.disk.truncate(record),
             Err(record) => return self.exit_on_damaged_log(node, record),
-        };
-        let core = P::boot(node, &initial_members, disk, options, self.machine(node).clock.read(now), rng);
-        self.machine(node).core = Some(core);
+        }
+        let clock = machine.clock.read(now);
+        machine.core =
+            Some(P::boot_from(node, &initial_members, machine.disk.journal(), options, clock, rng));
         self.check_invariants(node);
         self.schedule_wake(node);
     }

@@ -81,7 +81,11 @@ impl Cluster {
         let Call::Txn { mops } = call else {
             let node = NodeId(self.read_ledgers % NODES + 1);
             self.read_ledgers += 1;
-            return Outcome::Ok(Reply::Ledger(LogPage::of(node, self.ledgers.entry(node).or_default(), 0)));
+            return Outcome::Ok(Reply::Ledger(LogPage::of(
+                node,
+                self.ledgers.entry(node).or_default().iter(),
+                0,
+            )));
         };
         match mops[0] {
             Mop::Read { key } if self.design.reads_past_locks || !self.locks.contains_key(&key) => {

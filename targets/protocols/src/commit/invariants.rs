@@ -44,9 +44,8 @@ impl<P: Protocol + HasParticipant> ClusterInvariants<P> for Invariants {
             }
         }
         *checked = participant.decided().len();
-        let holders = participant.shard.holders();
-        if holders != *participant.in_doubt() {
-            let held = holders.len();
+        if !participant.shard.holders().eq(participant.in_doubt()) {
+            let held = participant.shard.holders().len();
             let doubt = participant.in_doubt().len();
             return violated(
                 "locks are held until the decision, and no longer",

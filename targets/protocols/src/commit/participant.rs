@@ -5,6 +5,7 @@
 use super::record::{Record, RecordKind};
 use super::shard::{MopResults, Shard};
 use super::txn::{Txn, TxnId, is_write, mops_of, name_of, participants};
+use crate::journal::{SharedList, SharedMap};
 use crate::{Bug, Effect, Options, RequestId};
 use history::ledger::{self, LogPage, Step};
 use history::{Call, CallId, FailReason, Mop, MopResult, NodeId, Outcome, Reply, Time, UnknownReason};
@@ -45,8 +46,8 @@ pub struct LocalTxn {
     pub state: TxnState,
     /// The results of the transaction's operations at this node.
     pub results: MopResults,
-    /// When this node voted, or applied the decision if it has one; the time of the last start if that was
-    /// later. It gives the age of the transaction's locks.
+    /// When this node voted; the time of the last start if that was later. It gives the age of the
+    /// transaction's locks.
     pub since: Time,
     /// Whether the transaction was undecided when the node last restarted. In three-phase commit, such a
     /// participant must not help to find the decision.
@@ -60,11 +61,13 @@ enum CallState {
     InProgress(TxnId),
     /// The call took effect, with this outcome.
     Done(Outcome),
+    /// The call had no effect, so a retry starts a new attempt.
+    Aborted,
 }
 
 /// One node as a participant in transactions: its keys, votes, decisions and waiting clients. All atomic
 /// commitment protocols share this part.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Participant {
     /// This node.
     pub me: NodeId,
@@ -83,14 +86,14 @@ pub struct Participant {
     pub reads_ignore_locks: bool,
     /// Planted bug locks-not-recovered: whether the locks of undecided transactions are lost in a restart.
     unlocked: bool,
-    txns: BTreeMap<TxnId, LocalTxn>,
+    txns: SharedMap<TxnId, LocalTxn>,
     undecided: BTreeSet<TxnId>,
     /// The decisions since the boot, in order.
     decided: Vec<(TxnId, bool)>,
     committed: u64,
-    call_ids: BTreeMap<CallId, CallState>,
+    call_ids: SharedMap<CallId, CallState>,
     waiting: BTreeMap<TxnId, Vec<RequestId>>,
-    ledger: Vec<ledger::Record>,
+    ledger: SharedList<ledger::Record>,
     incarnation: u32,
     number: u32,
     booted: Time,
@@ -99,16 +102,10 @@ pub struct Participant {
 }
 
 impl Participant {
-    /// Recovers the state of the node `me` from the records of its earlier runs, when it starts. The keys are
-    /// divided among `nodes`.
-    pub fn boot<'r>(
-        (me, nodes): (NodeId, &[NodeId]),
-        records: impl Iterator<Item = &'r Record>,
-        options: &Options,
-        now: Time,
-    ) -> Participant {
+    /// Returns the node `me` before its first record. The keys are divided among `nodes`.
+    pub fn new((me, nodes): (NodeId, &[NodeId]), options: &Options) -> Participant {
         let unlocked = options.bug == Some(Bug::LocksNotRecovered);
-        let mut participant = Participant {
+        Participant {
             me,
             nodes: nodes.to_vec(),
             lock_age_limit: 4 * options.timing.election,
@@ -117,39 +114,41 @@ impl Participant {
             stopping: false,
             reads_ignore_locks: options.bug == Some(Bug::ReadsIgnoreLocks),
             unlocked,
-            txns: BTreeMap::new(),
+            txns: SharedMap::default(),
             undecided: BTreeSet::new(),
             decided: Vec::new(),
             committed: 0,
-            call_ids: BTreeMap::new(),
+            call_ids: SharedMap::default(),
             waiting: BTreeMap::new(),
-            ledger: Vec::new(),
+            ledger: SharedList::default(),
             incarnation: 1,
             number: 0,
-            booted: now,
+            booted: Time::ZERO,
             earlier_uptime: Time::ZERO,
             boot_persisted: false,
-        };
-        for record in records {
-            participant.earlier_uptime = record.at;
-            participant.replay(now, &record.kind);
-            participant.add_to_ledger(record);
         }
-        participant.decided.clear();
-        for id in &participant.undecided {
-            if let Some(known) = participant.txns.get_mut(id) {
+    }
+
+    /// Returns the node as it starts, after all its records were replayed.
+    pub fn started(mut self, now: Time) -> Participant {
+        self.booted = now;
+        for id in &self.undecided {
+            if let Some(known) = self.txns.get_mut(id) {
+                known.since = now;
                 known.recovered = true;
             }
             // Planted bug locks-not-recovered: the vote is recovered, but not the locks.
-            if unlocked {
-                participant.shard.abort(*id);
+            if self.unlocked {
+                self.shard.abort(*id);
             }
         }
-        participant
+        self
     }
 
-    fn replay(&mut self, now: Time, kind: &RecordKind) {
-        match kind {
+    /// Recovers the effect of a record of an earlier run.
+    pub fn replay(&mut self, record: &Record) {
+        self.earlier_uptime = record.at;
+        match &record.kind {
             RecordKind::Booted => self.incarnation += 1,
             RecordKind::ExecutedLocally { id, call_id, mops, outcome, .. } => {
                 if self.shard.lock(*id, mops, (self.me, &self.nodes)).is_ok() {
@@ -158,18 +157,20 @@ impl Participant {
                 self.call_ids.insert(*call_id, CallState::Done(outcome.clone()));
             }
             RecordKind::Voted(txn) => {
-                self.vote_yes(now, txn);
+                self.vote_yes(self.booted, txn);
             }
-            RecordKind::Refused(id) => self.vote_no(now, *id),
+            RecordKind::Refused(id) => self.vote_no(self.booted, *id),
             RecordKind::PreCommitted(id) => {
                 if let Some(known) = self.txns.get_mut(id) {
                     known.state = TxnState::PreCommitted;
                 }
             }
-            RecordKind::Decided(id, commit) => self.apply_decision(now, *id, *commit),
+            RecordKind::Decided(id, commit) => self.apply_decision(*id, *commit),
             RecordKind::Resolved(..) | RecordKind::Ended(_) => {}
             RecordKind::AppliedAgain(id) => self.apply_again(*id),
         }
+        self.add_to_ledger(record);
+        self.decided.clear();
     }
 
     /// Returns how long this node has been up, in all its incarnations together.
@@ -261,7 +262,7 @@ impl Participant {
         out: &mut Vec<Effect<M, R>>,
     ) -> Option<Txn> {
         if let Call::Ledger { after } = call {
-            let page = LogPage::of(self.me, &self.ledger, after);
+            let page = LogPage::of(self.me, self.ledger.iter(), after);
             out.push(Effect::Reply { id, outcome: Outcome::Ok(Reply::Ledger(page)) });
             return None;
         }
@@ -297,7 +298,7 @@ impl Participant {
                 self.waiting.entry(*txn).or_default().push(id);
                 return None;
             }
-            None => {}
+            Some(CallState::Aborted) | None => {}
         }
         self.number += 1;
         let txn = TxnId {
@@ -398,7 +399,7 @@ impl Participant {
     /// Ensures that this node will never vote yes on a transaction, and persists that. Does nothing if the
     /// node has already voted.
     pub fn refuse_to_vote<M, R: From<Record>>(&mut self, now: Time, id: TxnId, out: &mut Vec<Effect<M, R>>) {
-        if !self.txns.contains_key(&id) {
+        if self.txns.get(&id).is_none() {
             self.vote_no(now, id);
             self.write(now, RecordKind::Refused(id), out);
         }
@@ -448,7 +449,7 @@ impl Participant {
     ) {
         let undecided = self.txns.get(&id).is_some_and(|known| known.state.decision().is_none());
         if undecided {
-            self.apply_decision(now, id, commit);
+            self.apply_decision(id, commit);
             self.write(now, RecordKind::Decided(id, commit), out);
             let txn = self.txns.get(&id).and_then(|known| known.txn.clone());
             if let Some(txn) = txn
@@ -459,12 +460,11 @@ impl Participant {
         }
     }
 
-    fn apply_decision(&mut self, now: Time, id: TxnId, commit: bool) {
+    fn apply_decision(&mut self, id: TxnId, commit: bool) {
         let Some(known) = self.txns.get_mut(&id) else { return };
         self.undecided.remove(&id);
         self.decided.push((id, commit));
         known.state = if commit { TxnState::Committed } else { TxnState::Aborted };
-        known.since = now;
         if commit {
             self.committed += 1;
             // Planted bug locks-not-recovered: the changes were lost together with the locks.
@@ -485,13 +485,11 @@ impl Participant {
         // until the next restart.
         let Some(txn) = known.txn.clone() else { return };
         if commit {
-            self.call_ids.entry(txn.call_id).and_modify(|call_state| {
-                if let CallState::InProgress(_) = call_state {
-                    *call_state = CallState::Done(committed_outcome(&txn.mops, None));
-                }
-            });
+            if let Some(CallState::InProgress(_)) = self.call_ids.get(&txn.call_id) {
+                self.call_ids.insert(txn.call_id, CallState::Done(committed_outcome(&txn.mops, None)));
+            }
         } else {
-            self.call_ids.remove(&txn.call_id);
+            self.call_ids.insert(txn.call_id, CallState::Aborted);
         }
     }
 
@@ -516,7 +514,7 @@ impl Participant {
         if commit {
             self.call_ids.insert(txn.call_id, CallState::Done(outcome.clone()));
         } else {
-            self.call_ids.remove(&txn.call_id);
+            self.call_ids.insert(txn.call_id, CallState::Aborted);
         }
         let waiting = self.waiting.remove(&txn.id).into_iter().flatten();
         out.extend(waiting.map(|id| Effect::Reply { id, outcome: outcome.clone() }));

@@ -2,6 +2,7 @@
 
 use super::txn::{TxnId, is_write, key_of, owner};
 use crate::Bug;
+use crate::journal::SharedMap;
 use history::{Key, Mop, MopResult, NodeId, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +31,7 @@ pub type MopResults = Vec<(u32, MopResult)>;
 /// there are no deadlocks.
 #[derive(Debug, Clone, Default)]
 pub struct Shard {
-    held: BTreeMap<Key, Held>,
+    held: SharedMap<Key, Held>,
     locks: BTreeMap<Key, Lock>,
     /// The new content of the locked keys of each transaction, if it commits.
     intents: BTreeMap<TxnId, BTreeMap<Key, Held>>,
@@ -74,7 +75,7 @@ impl Shard {
                 // vote.
                 Some(Bug::ReadLocksReleasedEarly) => !only_reads,
                 // Planted bug absent-keys-unlocked: a read locks only keys that have a value.
-                Some(Bug::AbsentKeysUnlocked) => is_write(mop) || self.held.contains_key(key),
+                Some(Bug::AbsentKeysUnlocked) => is_write(mop) || self.held.get(key).is_some(),
                 _ => true,
             };
             if locked {
@@ -140,7 +141,7 @@ impl Shard {
     /// Applies the transaction's changes and releases its locks.
     pub fn commit(&mut self, id: TxnId) {
         let intent = self.intents.remove(&id).unwrap_or_default();
-        self.held.extend(intent);
+        self.store(intent);
         self.unlock(id);
     }
 
@@ -158,7 +159,13 @@ impl Shard {
         for mop in mine {
             self.step(&mut intent, mop);
         }
-        self.held.extend(intent);
+        self.store(intent);
+    }
+
+    fn store(&mut self, intent: BTreeMap<Key, Held>) {
+        for (key, held) in intent {
+            self.held.insert(key, held);
+        }
     }
 
     fn unlock(&mut self, id: TxnId) {
@@ -179,9 +186,9 @@ impl Shard {
         }
     }
 
-    /// Returns the transactions that hold locks.
-    pub fn holders(&self) -> BTreeSet<TxnId> {
-        self.intents.keys().copied().collect()
+    /// Returns the transactions that hold locks, in order.
+    pub fn holders(&self) -> impl ExactSizeIterator<Item = &TxnId> {
+        self.intents.keys()
     }
 }
 

@@ -16,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Invariants {
     nodes: BTreeMap<NodeId, Observed>,
     instances: BTreeMap<Key, Instance>,
+    /// The keys of all steps so far, in order.
+    touched: Vec<Key>,
 }
 
 /// The observed state of one instance.
@@ -36,6 +38,8 @@ struct Instance {
 struct Observed {
     incarnations: u64,
     up: bool,
+    /// The number of its records, and the length of [`Invariants::touched`], at its last boot.
+    at_boot: (usize, usize),
     /// For each instance, the promised ballot and that of the last acceptance.
     acceptors: BTreeMap<Key, (Ballot, Ballot)>,
     chosen: BTreeSet<Key>,
@@ -49,7 +53,12 @@ impl ClusterInvariants<Paxos> for Invariants {
         let checked = match state {
             Some(state) => self.step(node, &mut seen, state),
             None => {
-                seen = Observed { incarnations: seen.incarnations + 1, ..Observed::default() };
+                seen = Observed {
+                    incarnations: seen.incarnations + 1,
+                    up: false,
+                    chosen: BTreeSet::new(),
+                    ..seen
+                };
                 Ok(())
             }
         };
@@ -62,8 +71,16 @@ impl Invariants {
     fn step(&mut self, node: NodeId, seen: &mut Observed, state: &Paxos) -> CheckResult {
         let boots = !std::mem::replace(&mut seen.up, true);
         let touched: BTreeSet<Key> = if boots {
-            self.instances.keys().chain(state.acceptors.keys()).copied().collect()
+            // The last boot has checked the earlier keys, unless records were lost that it had read.
+            let (records, checked) = seen.at_boot;
+            let checked = if state.recovered_records < records { 0 } else { checked };
+            seen.at_boot = (state.recovered_records, self.touched.len());
+            for key in &self.touched[checked..] {
+                seen.acceptors.remove(key);
+            }
+            self.touched[checked..].iter().copied().collect()
         } else {
+            self.touched.extend(&state.touched);
             state.touched.iter().copied().collect()
         };
         for key in touched {

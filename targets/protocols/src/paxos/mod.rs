@@ -56,7 +56,8 @@ pub use message::{Body, Message, Proposal, Record};
 pub(crate) use synod::Tally;
 
 use crate::catalog::ProtocolInfo;
-use crate::{Bug, Effect, Input, Options, Protocol, RequestId, Role, Status, majority};
+use crate::journal::SharedMap;
+use crate::{Bug, Effect, Input, Journal, Options, Protocol, RequestId, Role, Status, majority};
 use history::{Call, CallId, CallKind, FailReason, Key, NodeId, Outcome, Rng, Time};
 use proposer::{Proposer, answer};
 use std::collections::BTreeMap;
@@ -73,13 +74,15 @@ pub struct Paxos {
     options: Options,
     rng: Rng,
     /// Durable.
-    acceptors: BTreeMap<Key, Acceptor<Proposal>>,
+    acceptors: SharedMap<Key, Acceptor<Proposal>>,
     /// The chosen values that this node has learned.
     chosen: BTreeMap<Key, Proposal>,
     /// The proposer of each instance in which this node is trying to learn the chosen value.
     proposers: BTreeMap<Key, Proposer>,
     /// The instances that the last input concerned, so that the invariants need not check all of them.
     touched: Vec<Key>,
+    /// The number of records at its boot, for the invariants.
+    recovered_records: usize,
     stopping: bool,
 }
 
@@ -105,27 +108,43 @@ impl Protocol for Paxos {
         founders: &[NodeId],
         disk: Vec<Record>,
         options: Options,
-        _now: Time,
+        now: Time,
         rng: Rng,
-    ) -> Paxos {
-        let mut acceptors: BTreeMap<Key, Acceptor<Proposal>> = BTreeMap::new();
-        for record in disk {
-            match record {
-                Record::Promised(key, ballot) => {
-                    let acceptor = acceptors.entry(key).or_default();
-                    acceptor.promised = acceptor.promised.max(ballot);
-                }
-                Record::Accepted(key, ballot, value) => {
-                    let acceptor = acceptors.entry(key).or_default();
-                    acceptor.promised = acceptor.promised.max(ballot);
-                    acceptor.accepted = Some((ballot, value));
-                }
+    ) -> Self {
+        Self::boot_from(me, founders, &mut disk.into(), options, now, rng)
+    }
+
+    fn boot_from(
+        me: NodeId,
+        founders: &[NodeId],
+        journal: &mut Journal<Record>,
+        options: Options,
+        _: Time,
+        rng: Rng,
+    ) -> Self {
+        let acceptors = journal.replay(SharedMap::<_, Acceptor<_>>::default(), |acceptors, record| {
+            let (Record::Promised(key, ballot) | Record::Accepted(key, ballot, _)) = *record;
+            let acceptor = acceptors.or_default(key);
+            acceptor.promised = acceptor.promised.max(ballot);
+            if let Record::Accepted(_, _, value) = *record {
+                acceptor.accepted = Some((ballot, value));
             }
-        }
+        });
         let chosen = BTreeMap::new();
         let proposers = BTreeMap::new();
         let nodes = founders.to_vec();
-        Paxos { me, nodes, options, rng, acceptors, chosen, proposers, touched: Vec::new(), stopping: false }
+        Paxos {
+            me,
+            nodes,
+            options,
+            rng,
+            acceptors,
+            chosen,
+            proposers,
+            touched: Vec::new(),
+            recovered_records: journal.records().len(),
+            stopping: false,
+        }
     }
 
     fn handle(&mut self, now: Time, input: Input<Message>, out: &mut Output) {
@@ -195,7 +214,7 @@ impl Paxos {
 
     /// Responds to 1a with 1b.
     fn answer_prepare(&mut self, from: NodeId, key: Key, ballot: Ballot, durable: bool, out: &mut Output) {
-        let acceptor = self.acceptors.entry(key).or_default();
+        let acceptor = self.acceptors.or_default(key);
         let is_new = ballot > acceptor.promised;
         let body = match acceptor.prepare(ballot) {
             Ok(accepted) => Body::Promise(ballot, accepted),
@@ -216,7 +235,7 @@ impl Paxos {
         out: &mut Output,
     ) {
         let bug = self.options.bug;
-        let acceptor = self.acceptors.entry(key).or_default();
+        let acceptor = self.acceptors.or_default(key);
         let is_new = acceptor.accepted.is_none_or(|(by, _)| by != ballot);
         let body = match acceptor.accept(ballot, value, bug) {
             Ok(()) => {

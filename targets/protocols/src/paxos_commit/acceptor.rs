@@ -7,7 +7,7 @@ use history::NodeId;
 use std::collections::BTreeMap;
 
 /// An acceptor's state for one transaction: it covers one Paxos instance for each participant.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct AcceptorState {
     /// The highest ballot that the acceptor has promised, initially 0. It accepts nothing under lower
     /// ballots.
@@ -34,7 +34,7 @@ impl PaxosCommit {
         votes: Votes,
         out: &mut Output,
     ) {
-        let ballots = self.ballots.entry(id).or_default();
+        let ballots = self.ballots.or_default(id);
         if ballot < ballots.promised {
             return;
         }
@@ -59,7 +59,7 @@ impl PaxosCommit {
             let message = if committed { Message::Commit(id) } else { Message::Abort(id) };
             return out.push(Effect::Send { to: from, message });
         }
-        let ballots = self.ballots.entry(id).or_default();
+        let ballots = self.ballots.or_default(id);
         if ballot < ballots.promised {
             return;
         }

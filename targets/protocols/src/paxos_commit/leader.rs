@@ -64,11 +64,11 @@ impl PaxosCommit {
         let count = self.participant.nodes.len() as u64;
         let place =
             self.participant.nodes.iter().position(|node| *node == self.participant.me).unwrap_or(0) as u64;
-        let promised = self.ballots.entry(id).or_default().promised;
+        let promised = self.ballots.or_default(id).promised;
         // A ballot is round × count + place, so no two nodes share one. With 3 nodes and a promise of 4
         // (round 1), the node at place 2 takes 8 (round 2).
         let ballot = (promised / count + 1) * count + place;
-        self.ballots.entry(id).or_default().promised = ballot;
+        self.ballots.or_default(id).promised = ballot;
         // Persisted, so that no later incarnation of this node reuses the ballot.
         out.push(Effect::Persist(Record::Promised(id, ballot)));
         // The deadline is random, so that one of several competing leaders succeeds.

@@ -58,7 +58,8 @@ pub use message::{Message, Record, Votes};
 
 use crate::catalog::ProtocolInfo;
 use crate::commit::{HasParticipant, Invariants, Participant, SERVES, TxnId};
-use crate::{Bug, Effect, Input, Options, Protocol, Role, Status, Timing, majority};
+use crate::journal::SharedMap;
+use crate::{Bug, Effect, Input, Journal, Options, Protocol, Role, Status, Timing, majority};
 use acceptor::AcceptorState;
 use history::{NodeId, Rng, Time};
 use leader::Leading;
@@ -75,7 +76,7 @@ pub struct PaxosCommit {
     participant: Participant,
     options: Options,
     rng: Rng,
-    ballots: BTreeMap<TxnId, AcceptorState>,
+    ballots: SharedMap<TxnId, AcceptorState>,
     leading: BTreeMap<TxnId, Leading>,
     /// For each transaction in doubt, when this node acts next, and whether it has inquired at the other
     /// participants by then.
@@ -104,23 +105,28 @@ impl Protocol for PaxosCommit {
         options: Options,
         now: Time,
         rng: Rng,
-    ) -> PaxosCommit {
-        let records = disk.iter().filter_map(|record| match record {
-            Record::Participant(record) => Some(record),
-            Record::Promised(..) | Record::Accepted(..) => None,
-        });
-        let participant = Participant::boot((me, founders), records, &options, now);
-        let mut ballots: BTreeMap<TxnId, AcceptorState> = BTreeMap::new();
-        for record in &disk {
-            match record {
-                Record::Promised(id, ballot) => {
-                    let ballots = ballots.entry(*id).or_default();
-                    ballots.promised = ballots.promised.max(*ballot);
-                }
-                Record::Accepted(id, ballot, votes) => ballots.entry(*id).or_default().accept(*ballot, votes),
-                Record::Participant(_) => {}
+    ) -> Self {
+        Self::boot_from(me, founders, &mut disk.into(), options, now, rng)
+    }
+
+    fn boot_from(
+        me: NodeId,
+        founders: &[NodeId],
+        journal: &mut Journal<Record>,
+        options: Options,
+        now: Time,
+        rng: Rng,
+    ) -> Self {
+        let initial = (Participant::new((me, founders), &options), SharedMap::<_, AcceptorState>::default());
+        let (participant, ballots) = journal.replay(initial, |(participant, ballots), record| match record {
+            Record::Promised(id, ballot) => {
+                let ballots = ballots.or_default(*id);
+                ballots.promised = ballots.promised.max(*ballot);
             }
-        }
+            Record::Accepted(id, ballot, votes) => ballots.or_default(*id).accept(*ballot, votes),
+            Record::Participant(record) => participant.replay(record),
+        });
+        let participant = participant.started(now);
         let leading = BTreeMap::new();
         let inquire_at = BTreeMap::new();
         PaxosCommit { participant, options, rng, ballots, leading, inquire_at, boot_alarm: Some(now) }

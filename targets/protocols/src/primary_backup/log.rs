@@ -1,10 +1,10 @@
-//! The log of a node, and its recovery from disk.
+//! The log of a node.
 
 use super::message::{LogEntry, Record};
 
 /// A node's copy of the replicated log, in memory, and its epoch: a number that increases with each takeover
 /// and determines the primary. The last entries may not be durable yet.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Log {
     /// The current epoch of the node.
     pub(super) epoch: u64,
@@ -19,15 +19,6 @@ pub struct Log {
 }
 
 impl Log {
-    /// Recovers the log from the persisted records, in order.
-    pub(super) fn read(disk: Vec<Record>) -> Log {
-        let mut log = Log::default();
-        for record in disk {
-            log.apply(record);
-        }
-        log
-    }
-
     /// Applies a record.
     pub(super) fn apply(&mut self, record: Record) {
         match record {

@@ -95,7 +95,7 @@ pub use log::Log;
 pub use message::{LogEntry, Message, Record};
 
 use crate::catalog::ProtocolInfo;
-use crate::{Bug, Effect, Input, Options, Protocol, RequestId, Role, Status, Store};
+use crate::{Bug, Effect, Input, Journal, Options, Protocol, RequestId, Role, Status, Store};
 use history::{Call, CallId, FailReason, NodeId, Outcome, Rng, Time};
 use primary::Primary;
 
@@ -172,19 +172,42 @@ impl<const SYNC: bool> Protocol for PrimaryBackup<SYNC> {
         now: Time,
         rng: Rng,
     ) -> Self {
+        Self::boot_from(me, founders, &mut disk.into(), options, now, rng)
+    }
+
+    fn boot_from(
+        me: NodeId,
+        founders: &[NodeId],
+        journal: &mut Journal<Record>,
+        options: Options,
+        now: Time,
+        rng: Rng,
+    ) -> Self {
+        let initial = (Log::default(), Store::default(), 0);
+        let (log, store, applied) = journal.replay(initial, |(log, store, applied), record| {
+            log.apply(record.clone());
+            if matches!(record, Record::Align { keep, .. } if keep < applied) {
+                (*store, *applied) = (Store::default(), 0);
+            }
+            while *applied < log.stable
+                && let Some(entry) = log.get(*applied + 1)
+            {
+                store.apply(entry.call_id, &entry.call, entry.at);
+                *applied += 1;
+            }
+        });
         let mut node = PrimaryBackup {
             me,
             nodes: founders.to_vec(),
             options,
             rng,
-            log: Log::read(disk),
-            applied: 0,
-            store: Store::default(),
+            log,
+            applied,
+            store,
             role: RoleState::Backup { deposed: false },
             deadline: now,
             stopping: false,
         };
-        node.apply_up_to(node.log.stable, &mut Vec::new());
         node.restart_timeout(now);
         node
     }

@@ -161,6 +161,8 @@ pub struct Raft {
     store: Store,
     /// The latest snapshot, encoded for sending.
     encoded_snapshot: Option<Arc<EncodedSnapshot>>,
+    /// The state of a layer above Raft as of that snapshot; empty if there is none.
+    opaque_state: Vec<u8>,
     /// The snapshot that it is receiving.
     incoming: Option<Incoming>,
     role: RoleState,
@@ -214,8 +216,9 @@ impl Protocol for Raft {
         rng: Rng,
     ) -> Raft {
         let recovered = Recovered::read(disk, Members::founders(founders));
-        let Recovered { term, vote, log, snapshot } = recovered;
-        let encoded_snapshot = snapshot.as_ref().map(EncodedSnapshot::new);
+        let Recovered { term, vote, log, snapshot, opaque_state } = recovered;
+        let encoded_snapshot =
+            snapshot.as_ref().map(|snapshot| EncodedSnapshot::new(snapshot, &opaque_state));
         let (applied, store) = match snapshot {
             Some(snapshot) => (snapshot.last.index, snapshot.store),
             None => (0, Store::default()),
@@ -231,6 +234,7 @@ impl Protocol for Raft {
             applied,
             store: store.with_bug(options.bug),
             encoded_snapshot,
+            opaque_state,
             incoming: None,
             role: RoleState::Follower(None),
             election_timeout: Duration::ZERO,

@@ -39,6 +39,8 @@ pub enum Record {
         /// The first removed index.
         from: u64,
     },
+    /// The state of a layer above Raft, as of the snapshot before this record.
+    OpaqueState(Vec<u8>),
 }
 
 /// The state recovered from disk.
@@ -50,12 +52,19 @@ pub(super) struct Recovered {
     pub(super) log: Log,
     /// The latest snapshot, if there is one.
     pub(super) snapshot: Option<Snapshot>,
+    pub(super) opaque_state: Vec<u8>,
 }
 
 impl Recovered {
     /// Reads the records, in order, of a node in a cluster with these initial members.
     pub(super) fn read(records: Vec<Record>, founders: Members) -> Recovered {
-        let mut found = Recovered { term: 0, vote: None, log: Log::new(founders), snapshot: None };
+        let mut found = Recovered {
+            term: 0,
+            vote: None,
+            log: Log::new(founders),
+            snapshot: None,
+            opaque_state: Vec::new(),
+        };
         for record in records {
             match record {
                 Record::TermAndVote { term, vote } => {
@@ -66,6 +75,7 @@ impl Recovered {
                     found.log = Log::after(base, members);
                     found.snapshot = Some(*snapshot);
                 }
+                Record::OpaqueState(bytes) => found.opaque_state = bytes,
                 Record::Truncate { from } => found.log.truncate(from),
                 // Entries after a gap are ignored. Without a planted bug there are none.
                 Record::Append { index, entry } if index == found.log.last_index() + 1 => {

@@ -40,7 +40,7 @@ pub struct Snapshot {
     pub store: Store,
 }
 
-/// A snapshot, encoded for sending.
+/// A snapshot, encoded for sending. The state of a layer above Raft follows it.
 #[derive(Debug)]
 pub(super) struct EncodedSnapshot {
     pub(super) last: LogPosition,
@@ -48,8 +48,10 @@ pub(super) struct EncodedSnapshot {
 }
 
 impl EncodedSnapshot {
-    pub(super) fn new(snapshot: &Snapshot) -> Arc<EncodedSnapshot> {
-        Arc::new(EncodedSnapshot { last: snapshot.last, bytes: wire::encode(snapshot) })
+    pub(super) fn new(snapshot: &Snapshot, opaque_state: &[u8]) -> Arc<EncodedSnapshot> {
+        let mut bytes = wire::encode(snapshot);
+        bytes.extend_from_slice(opaque_state);
+        Arc::new(EncodedSnapshot { last: snapshot.last, bytes })
     }
 
     /// Returns the message with the chunk that begins at `offset` and has at most `size` bytes.
@@ -124,17 +126,47 @@ impl Raft {
 
     /// Stores the snapshot and rewrites the disk with it, term and vote, and the rest of the log.
     fn keep_snapshot(&mut self, snapshot: Snapshot, out: &mut Output) {
-        self.encoded_snapshot = Some(EncodedSnapshot::new(&snapshot));
-        let base = self.log.base();
-        let (at, members) = self.log.members_at(base.index);
-        let beginning = [
-            Record::TermAndVote { term: self.term, vote: self.vote },
-            Record::Snapshot { snapshot: Box::new(snapshot), base, members: (at, members.clone()) },
-        ];
-        let entries = self.log.slice(base.index + 1, self.log.last_index()).iter().cloned();
-        let log = (base.index + 1..).zip(entries).map(|(index, entry)| Record::Append { index, entry });
-        out.push(Effect::Rewrite(beginning.into_iter().chain(log).collect()));
+        self.encoded_snapshot = Some(EncodedSnapshot::new(&snapshot, &self.opaque_state));
+        out.push(Effect::Rewrite(self.records_with(Some(snapshot))));
         self.delayed_records.clear();
+    }
+
+    /// Returns records that give the node's durable state: term and vote, its snapshot, and its log.
+    fn records_with(&self, snapshot: Option<Snapshot>) -> Vec<Record> {
+        let base = self.log.base();
+        let mut records = vec![Record::TermAndVote { term: self.term, vote: self.vote }];
+        if let Some(snapshot) = snapshot {
+            let (at, members) = self.log.members_at(base.index);
+            records.push(Record::Snapshot {
+                snapshot: Box::new(snapshot),
+                base,
+                members: (at, members.clone()),
+            });
+        }
+        if !self.opaque_state.is_empty() {
+            records.push(Record::OpaqueState(self.opaque_state.clone()));
+        }
+        let entries = self.log.slice(base.index + 1, self.log.last_index()).iter().cloned();
+        records.extend((base.index + 1..).zip(entries).map(|(index, entry)| Record::Append { index, entry }));
+        records
+    }
+
+    /// Returns records that can replace all that this node has written.
+    pub(crate) fn records(&self) -> Vec<Record> {
+        let decoded =
+            self.encoded_snapshot.as_ref().and_then(|encoded| wire::decode_first(&encoded.bytes).ok());
+        self.records_with(decoded.map(|(snapshot, _)| snapshot))
+    }
+
+    /// Takes a snapshot for a layer above Raft, whose state after all applied entries is `state`.
+    pub(crate) fn snapshot_opaque(&mut self, state: Vec<u8>, out: &mut Output) {
+        self.opaque_state = state;
+        self.compact(self.take_snapshot(self.store.clone()), out);
+    }
+
+    /// Returns the index of the latest snapshot, and the state of a layer above Raft there.
+    pub(crate) fn opaque_snapshot(&self) -> (u64, &[u8]) {
+        (self.encoded_snapshot.as_ref().map_or(0, |encoded| encoded.last.index), &self.opaque_state)
     }
 
     /// Handles a snapshot chunk from the leader of this term.
@@ -166,7 +198,8 @@ impl Raft {
         if next && done {
             let whole = self.incoming.take().map(|incoming| incoming.bytes).unwrap_or_default();
             // Chunks from a leader of the current term always decode; if not, they are requested again.
-            if let Ok(snapshot) = wire::decode::<Snapshot>(&whole) {
+            if let Ok((snapshot, opaque_state)) = wire::decode_first::<Snapshot>(&whole) {
+                self.opaque_state = opaque_state.to_vec();
                 self.install(snapshot, out);
                 out.push(Effect::Send {
                     to: from,
@@ -199,7 +232,7 @@ impl Raft {
         self.applied = last.index;
         // Planted bug snapshot-not-persisted: the snapshot is only in memory.
         if self.has(Bug::SnapshotNotPersisted) {
-            self.encoded_snapshot = Some(EncodedSnapshot::new(&snapshot));
+            self.encoded_snapshot = Some(EncodedSnapshot::new(&snapshot, &self.opaque_state));
         } else {
             self.keep_snapshot(snapshot, out);
         }

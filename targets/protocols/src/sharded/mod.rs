@@ -40,7 +40,7 @@
 //! ## What is persisted, and when
 //!
 //! Only the records of the Raft cores, each with its group ([`Record`]). All other state is derived from the
-//! logs.
+//! logs. A long log is replaced by a snapshot of its shard, which Raft stores and sends as opaque bytes.
 //!
 //! ## Where to look
 //!
@@ -50,7 +50,8 @@
 //!
 //! ## What we left out
 //!
-//! * Moving or splitting shards, groups on a subset of the nodes, snapshots: the logs are kept completely.
+//! * Moving or splitting shards, groups on a subset of the nodes.
+//! * Garbage collection: the snapshots keep each decision for ever.
 //! * Shared locks, waiting for locks, reads without a log entry or at a timestamp.
 //! * Retries: a call that is sent again is not recognised.
 
@@ -65,7 +66,7 @@ pub use invariants::Invariants;
 pub use message::{Message, Record};
 
 use crate::catalog::{ProtocolInfo, TOLERATED_BY_QUORUMS};
-use crate::protocol::LockChange;
+use crate::protocol::{LONGEST_LOG, LockChange};
 use crate::raft::{self, Raft};
 use crate::{Bug, Compaction, Effect, Input, Options, Protocol, RequestId, Role, Status, wire};
 use coordinator::Coordinating;
@@ -154,8 +155,7 @@ impl Protocol for Sharded {
                 disk.push(record);
             }
         }
-        // Bugs are planted in this layer, not in the Raft cores; and a compacted log could not be applied
-        // here.
+        // Bugs are planted in this layer, not in the Raft cores; and only this layer can take a snapshot.
         let compaction = Compaction { every: u64::MAX, ..options.compaction };
         let inner = Options { bug: None, compaction, ..options };
         let rngs = (0..GROUPS).map(|group| rng.split(&format!("g{group}")));
@@ -257,7 +257,7 @@ impl Sharded {
         let Some(raft) = self.groups.get_mut(at) else { return };
         let mut inner = Vec::new();
         raft.handle(now, input, &mut inner);
-        convert_effects(group, inner, out);
+        self.convert_effects(group, inner, out);
         let status = self.groups[at].status();
         let leads = if status.role == Role::Leader { Some(status.term) } else { None };
         if self.leads[at] != leads {
@@ -269,6 +269,11 @@ impl Sharded {
 
     fn apply(&mut self, group: Group, out: &mut Output) {
         let at = usize::from(group);
+        let (snapshot, state) = self.groups[at].opaque_snapshot();
+        if snapshot > self.applied[at] {
+            self.shards[at] = wire::decode(state).expect("a node of this cluster has encoded it");
+            self.applied[at] = snapshot;
+        }
         while self.applied[at] < self.groups[at].applied() {
             let index = self.applied[at] + 1;
             self.applied[at] = index;
@@ -286,6 +291,37 @@ impl Sharded {
             }
             self.handle_result(group, (index, term), result, out);
         }
+
+        if self.applied[at] >= snapshot + LONGEST_LOG as u64 {
+            let mut inner = Vec::new();
+            self.groups[at].snapshot_opaque(wire::encode(&self.shards[at]), &mut inner);
+            self.convert_effects(group, inner, out);
+        }
+    }
+
+    /// Converts a group's effects into those of the node.
+    fn convert_effects(
+        &self,
+        group: Group,
+        effects: Vec<Effect<raft::Message, raft::Record>>,
+        out: &mut Output,
+    ) {
+        out.extend(effects.into_iter().map(|effect| match effect {
+            Effect::Persist(record) => Effect::Persist(Record(group, record)),
+            Effect::Send { to, message } => {
+                Effect::Send { to, message: Message::GroupMessage(group, message) }
+            }
+            // Clients do not contact the Raft cores directly.
+            Effect::Reply { id, outcome } => Effect::Reply { id, outcome },
+            // The groups share one disk, so the records of the others are written anew too.
+            Effect::Rewrite(own) => {
+                let mut all: Vec<Record> = own.into_iter().map(|record| Record(group, record)).collect();
+                for (other, raft) in (0..).zip(&self.groups).filter(|(other, _)| *other != group) {
+                    all.extend(raft.records().into_iter().map(|record| Record(other, record)));
+                }
+                Effect::Rewrite(all)
+            }
+        }));
     }
 
     /// Proposes a command to the log of a group; returns its term and index if this node still leads the
@@ -294,7 +330,7 @@ impl Sharded {
         let raft = self.groups.get_mut(usize::from(group))?;
         let mut inner = Vec::new();
         let place = raft.append_opaque(wire::encode(command), &mut inner);
-        convert_effects(group, inner, out);
+        self.convert_effects(group, inner, out);
         place
     }
 
@@ -347,17 +383,6 @@ impl Sharded {
         self.requests.insert((first, index), Request { term, id, is_write });
         Ok(())
     }
-}
-
-/// Converts a group's effects into those of the node.
-fn convert_effects(group: Group, effects: Vec<Effect<raft::Message, raft::Record>>, out: &mut Output) {
-    out.extend(effects.into_iter().map(|effect| match effect {
-        Effect::Persist(record) => Effect::Persist(Record(group, record)),
-        Effect::Send { to, message } => Effect::Send { to, message: Message::GroupMessage(group, message) },
-        // Clients do not contact the Raft cores directly, and their logs are never compacted.
-        Effect::Reply { id, outcome } => Effect::Reply { id, outcome },
-        Effect::Rewrite(_) => unreachable!("a group's log is never compacted"),
-    }));
 }
 
 #[cfg(test)]

@@ -6,10 +6,11 @@
 use super::command::{Command, Group, TxnCallId};
 use crate::Bug;
 use history::{Call, FailReason, Key, Mop, MopResult, Outcome, Reply, Value};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The state of a shard at one node: its keys with their contents and locks, and its transactions.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Shard {
     data: BTreeMap<Key, Content>,
     /// The transaction that holds each locked key. Others are rejected at once, so nothing waits for locks.
@@ -24,14 +25,14 @@ pub(super) struct Shard {
 }
 
 /// The content of a key: a register, and a list if anything was appended.
-#[derive(Debug, Default, Clone)]
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
 struct Content {
     value: Option<Value>,
     list: Option<Vec<Value>>,
 }
 
 /// A transaction that waits for the decision.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Prepared {
     /// The group that coordinates the transaction.
     pub(super) coordinator: Group,

@@ -63,7 +63,7 @@ pub use message::{Message, UndecidedState};
 
 use crate::catalog::ProtocolInfo;
 use crate::commit::{HasParticipant, Invariants, Participant, Record, SERVES, TxnId};
-use crate::{Bug, Effect, Input, Options, Protocol, Role, Status};
+use crate::{Bug, Effect, Input, Journal, Options, Protocol, Role, Status};
 use history::{NodeId, Rng, Time};
 use leader::{Leading, Phase};
 use participant::Following;
@@ -105,9 +105,21 @@ impl Protocol for ThreePhase {
         disk: Vec<Record>,
         options: Options,
         now: Time,
+        rng: Rng,
+    ) -> Self {
+        Self::boot_from(me, founders, &mut disk.into(), options, now, rng)
+    }
+
+    fn boot_from(
+        me: NodeId,
+        founders: &[NodeId],
+        journal: &mut Journal<Record>,
+        options: Options,
+        now: Time,
         _: Rng,
-    ) -> ThreePhase {
-        let participant = Participant::boot((me, founders), disk.iter(), &options, now);
+    ) -> Self {
+        let initial = Participant::new((me, founders), &options);
+        let participant = journal.replay(initial, Participant::replay).started(now);
         let leading = BTreeMap::new();
         let follows = BTreeMap::new();
         ThreePhase { participant, options, leading, follows, boot_alarm: Some(now) }

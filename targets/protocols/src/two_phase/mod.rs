@@ -53,10 +53,10 @@ pub use message::Message;
 
 use crate::catalog::ProtocolInfo;
 use crate::commit::{GUARANTEES, HasParticipant, Invariants, Participant, Record, RecordKind, SERVES, TxnId};
-use crate::{Bug, Effect, Input, Options, Protocol, Role, Status};
+use crate::{Bug, Effect, Input, Journal, Options, Protocol, Role, Status};
 use coordinator::{Coordination, Phase};
 use history::{NodeId, Rng, Time};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The effects that a node requests.
@@ -94,24 +94,37 @@ impl Protocol for TwoPhase {
         disk: Vec<Record>,
         options: Options,
         now: Time,
+        rng: Rng,
+    ) -> Self {
+        Self::boot_from(me, founders, &mut disk.into(), options, now, rng)
+    }
+
+    fn boot_from(
+        me: NodeId,
+        founders: &[NodeId],
+        journal: &mut Journal<Record>,
+        options: Options,
+        now: Time,
         _: Rng,
-    ) -> TwoPhase {
-        let participant = Participant::boot((me, founders), disk.iter(), &options, now);
+    ) -> Self {
+        let initial = (Participant::new((me, founders), &options), BTreeSet::new());
+        let (participant, unended) = journal.replay(initial, |(participant, unended), record| {
+            participant.replay(record);
+            match record.kind {
+                RecordKind::Resolved(id, _) => unended.insert(id),
+                RecordKind::Ended(id) => unended.remove(&id),
+                _ => false,
+            };
+        });
         let mut core = TwoPhase {
-            participant,
+            inquire_at: participant.in_doubt().iter().map(|id| (*id, now)).collect(),
+            participant: participant.started(now),
             options,
             coordinating: BTreeMap::new(),
-            inquire_at: BTreeMap::new(),
             boot_alarm: Some(now),
         };
-        for record in &disk {
-            match &record.kind {
-                RecordKind::Resolved(id, _) => core.resume_commit(now, *id),
-                RecordKind::Ended(id) => {
-                    core.coordinating.remove(id);
-                }
-                _ => {}
-            }
+        for id in unended {
+            core.resume_commit(now, id);
         }
         core
     }
@@ -140,8 +153,11 @@ impl Protocol for TwoPhase {
             Phase::Resolving(_) => Time::NEVER,
             Phase::Committed(_) => coordination.repeat_at,
         });
-        let inquiries = self.participant.in_doubt().iter().filter_map(|id| self.inquire_at.get(id).copied());
-        repeats.chain(inquiries).chain(self.boot_alarm).min().filter(|time| *time < Time::NEVER)
+        repeats
+            .chain(self.inquire_at.values().copied())
+            .chain(self.boot_alarm)
+            .min()
+            .filter(|time| *time < Time::NEVER)
     }
 
     fn status(&self) -> Status {

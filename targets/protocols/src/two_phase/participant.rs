@@ -25,7 +25,9 @@ impl TwoPhase {
                 place <= before || !matches!(effect, Effect::Persist(_))
             });
         }
-        self.inquire_at.entry(id).or_insert(now + self.options.timing.election);
+        if self.participant.in_doubt().contains(&id) {
+            self.inquire_at.entry(id).or_insert(now + self.options.timing.election);
+        }
         out.push(Effect::Send { to: from, message });
     }
 
@@ -69,12 +71,9 @@ impl TwoPhase {
     /// has the decision, this continues until it is back: two-phase commit blocks.
     pub(super) fn inquire(&mut self, now: Time, out: &mut Output) {
         let soon = now + 4 * self.options.timing.heartbeat;
-        for id in self.participant.in_doubt().clone() {
-            let due = self.inquire_at.entry(id).or_insert(now);
-            if now < *due {
-                continue;
-            }
-            *due = soon;
+        let due = self.inquire_at.iter().filter(|(_, due)| **due <= now);
+        for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.inquire_at.insert(id, soon);
             if id.coordinator == self.participant.me {
                 if !self.coordinating.contains_key(&id) {
                     // This node is the coordinator and has no commit record: the transaction was not
