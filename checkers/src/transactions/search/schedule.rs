@@ -113,7 +113,7 @@ pub(crate) fn order(
     let mut upcoming = (0..table.len() as u32).filter(|txn| committed[*txn as usize]).map(Txn).peekable();
     loop {
         run.admit(&mut upcoming);
-        while let Some(Reverse((_, txn))) = run.ready.pop() {
+        while let Some(txn) = run.next_ready() {
             if run.has_run(txn) || run.txns[txn].parked_on.is_some() {
                 continue;
             }
@@ -202,6 +202,9 @@ struct Execution<'r> {
     order: Vec<Txn>,
     /// Transactions that may be able to run, each after its deadline, by which the heap is ordered.
     ready: BinaryHeap<Reverse<(u32, Txn)>>,
+    /// A transaction whose deadline is after this one, and after the one that is due, does not run yet.
+    /// Without real time, all of them would otherwise run or wait before each conflict, and be undone by it.
+    horizon: u32,
     /// The waiting transactions, and some that no longer wait.
     parked: Vec<Txn>,
     /// The nogoods of each transaction.
@@ -237,6 +240,7 @@ impl<'r> Execution<'r> {
             objects: objects.collect(),
             order: Vec::with_capacity(table.len()),
             ready: BinaryHeap::new(),
+            horizon: if respects == Order::Realtime { NEVER } else { 0 },
             parked: Vec::new(),
             nogoods: FxHashMap::default(),
             voidable: BinaryHeap::new(),
@@ -266,6 +270,17 @@ impl<'r> Execution<'r> {
         while let Some(txn) = upcoming.next_if(|txn| self.due_before(*txn).is_none()) {
             self.push(txn);
         }
+    }
+
+    /// Takes the transaction with the earliest deadline from the heap `ready`, unless it is beyond the horizon.
+    fn next_ready(&mut self) -> Option<Txn> {
+        let due = self.dues.get(self.dues_done).map_or(NEVER, |due| due.deadline);
+        let Reverse((deadline, txn)) = *self.ready.peek()?;
+        if deadline > due.max(self.horizon) {
+            return None;
+        }
+        self.ready.pop();
+        Some(txn)
     }
 
     fn push(&mut self, txn: Txn) {
@@ -367,6 +382,11 @@ impl<'r> Execution<'r> {
         let begin = loop {
             if let Some(begin) = visited.get(&at) {
                 break *begin;
+            }
+            // A transaction beyond the horizon is needed, so those up to it get their turn first.
+            if self.txns[at].deadline > self.horizon.max(self.dues[self.dues_done].deadline) {
+                self.horizon = self.txns[at].deadline;
+                return true;
             }
             let Some(wait) = self.waits_for(at) else {
                 // The nogood for which this transaction waited has become void. Undoing to a moment in the
