@@ -47,7 +47,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The longest time before a program begins. Otherwise the timers of all nodes would expire together.
 const LONGEST_START: u64 = 5_000_000;
@@ -55,6 +55,9 @@ const LONGEST_START: u64 = 5_000_000;
 const HOLD: u64 = 20_000_000;
 /// How many machines run in one call of [`World::advance`], at most.
 const STEPS: usize = 256;
+/// The real time after which it returns sooner, so that its caller can keep a deadline although programs
+/// spin. That does not affect what happens in the world.
+const MOMENT: Duration = Duration::from_millis(100);
 
 /// A test in virtual time. All its processes are killed when this is dropped.
 #[derive(Debug)]
@@ -266,7 +269,8 @@ impl World {
     /// If a program does something that cannot be followed: which one, and what.
     pub fn advance(&mut self, output: &mut Output) -> Result<Option<ExitStatus>, String> {
         let _faulting = FaultingCounter::begin();
-        for _ in 0..STEPS {
+        let begun = Instant::now();
+        for _ in (0..STEPS).take_while(|_| begun.elapsed() < MOMENT) {
             if let Some(pending) = self.pending_setup.take() {
                 self.continue_setup(pending);
                 break;

@@ -215,11 +215,12 @@ impl Rehearsal {
     /// Lets the setup run for a moment, and returns its record if it is over. `root` is that of the true
     /// node, which is untouched.
     fn advance(&mut self, setup: &Setup, root: &Path) -> Option<Record> {
-        let has_succeeded = match self.world.advance(&mut self.output) {
-            Ok(None) if self.world.elapsed() < LONGEST && self.output.data.len() < MOST_OUTPUT => {
-                return None;
-            }
-            Ok(Some(status)) => status.success(),
+        let state = self.world.advance(&mut self.output);
+        // The limits hold at the end too, because the length of a moment depends on the real time.
+        let is_within_limits = self.world.elapsed() < LONGEST && self.output.data.len() < MOST_OUTPUT;
+        let has_succeeded = match state {
+            Ok(None) if is_within_limits => return None,
+            Ok(Some(status)) => status.success() && is_within_limits,
             _ => false,
         };
 
