@@ -90,7 +90,7 @@ impl SuiteLog {
                     "it met no outage, but may depend on an earlier test that did; try it alone"
                 }
                 (Met::Unclear, _) => {
-                    "another test may have met the only outage; try it alone, or use a runner that writes a report"
+                    "another test may have met the outage; try it alone, or use a runner that writes a report"
                 }
                 (Met::Unseen, _) => {
                     "its requests cannot be read here, so nothing shows that it met an outage; use --on sim, and no TLS"

@@ -25,13 +25,13 @@ const STATUSES_OF_OUTAGE: [&str; 4] = ["500", "502", "503", "504"];
 #[serde(rename_all = "kebab-case")]
 pub enum Met {
     Outage,
-    /// It has waited in vain, or there was an outage at its time that another test may have met.
+    /// It has waited in vain, or has raised an exception while some test met an outage.
     LikelyOutage,
     /// Each of its requests was answered without an error.
     Answers,
     /// The same, but an earlier test of its pass has failed in an outage.
     AnswersAfterOutage,
-    /// There were fewer outages than failed tests at its time.
+    /// It has rejected a result, and the outages of its time may be those of other tests.
     Unclear,
     /// Its requests, or the answers to them, cannot be read.
     #[default]
@@ -120,7 +120,7 @@ impl Traffic<'_> {
 
         if is_alone || names_outage {
             Met::Outage
-        } else if outages.len() >= failed_meanwhile || !failure.is_of_assertion() {
+        } else if !failure.is_of_assertion() {
             Met::LikelyOutage
         } else {
             Met::Unclear
@@ -216,6 +216,8 @@ mod tests {
         let got = [(OK, 1), (OK, 2), (BUSY, 3)];
         assert_eq!(met(&[(twice, first), (status, second)], Some(&got)), [Met::Answers, Met::Outage]);
         assert_eq!(met(&[(twice, None), (status, None)], Some(&got)), [Met::Unclear, Met::Outage]);
+        let many = [(BUSY, 1), (BUSY, 2), (BUSY, 3), (OK, 4)];
+        assert_eq!(met(&[(twice, None), (status, None)], Some(&many)), [Met::Unclear, Met::Outage]);
 
         let got = [(BUSY, 1), (OK, 2), (OK, 3)];
         assert_eq!(
