@@ -5,7 +5,6 @@ use super::set::{Dot, OrSet};
 use history::{Key, Value};
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::sync::Arc;
 
 /// Identifies a replicated object by its kind and key. A counter and a set with the same key are different
 /// objects.
@@ -24,7 +23,7 @@ pub enum ObjectState {
     /// The state of a counter.
     Counter(PnCounter),
     /// The state of a set.
-    Set(Arc<OrSet>),
+    Set(OrSet),
 }
 
 /// A message between gossip nodes, which spreads changes.
@@ -89,8 +88,6 @@ pub enum Record {
         /// The received state.
         state: ObjectState,
     },
-    /// All other nodes have acknowledged the states of the records before this one.
-    Spread,
 }
 
 /// `counter k0`

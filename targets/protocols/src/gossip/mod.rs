@@ -36,8 +36,7 @@
 //!
 //! [`Record::Boot`] numbers the node's incarnations, because changes are counted in memory: an
 //! acknowledgement of a push from an earlier incarnation must be ignored. When there are many records, they
-//! are replaced by the current state. [`Record::Spread`] then follows the objects that all nodes have
-//! acknowledged, so that a restart does not push them again.
+//! are replaced by the current state.
 //!
 //! ## Where to look
 //!
@@ -133,28 +132,25 @@ impl Protocol for Gossip {
         rng: Rng,
     ) -> Gossip {
         let mut boot = 0;
-        let mut spread = 0;
         let mut objects = Objects::default();
         let records = disk.len() as u64;
         for record in disk {
             match record {
                 Record::Boot { number } => boot = number,
-                Record::Spread => spread = objects.changes,
                 record => objects.apply(me, record),
             }
         }
         let last = objects.all().map(|(name, _)| name).collect();
-        let others: Vec<NodeId> = founders.iter().copied().filter(|node| *node != me).collect();
         Gossip {
             me,
-            acked: others.iter().map(|node| (*node, spread)).collect(),
-            others,
+            others: founders.iter().copied().filter(|node| *node != me).collect(),
             options,
             rng,
             boot: boot + 1,
             boot_persisted: false,
             objects,
             records,
+            acked: BTreeMap::new(),
             next_push: now,
             stopping: false,
             last_dot: 0,
@@ -260,7 +256,7 @@ impl Gossip {
             Call::Remove { key, value } => Ok(self.remove(key, value, out)),
             Call::Contains { key, value } => Ok(Reply::Is(self.contains(key, value))),
             Call::Elements { key } => {
-                Ok(Reply::List(self.objects.sets.get(&key).map(|set| set.elements()).unwrap_or_default()))
+                Ok(Reply::List(self.objects.sets.get(&key).map(OrSet::elements).unwrap_or_default()))
             }
             _ => Err(FailReason::Unserved),
         };
@@ -310,7 +306,7 @@ impl Gossip {
             self.change(Record::Removed { key, value }, out);
             // Planted bug remove-by-value: the removal concerns the value and not its known additions.
             if self.has(Bug::RemoveByValue) {
-                self.objects.set_mut(key).remove_for_ever(value);
+                self.objects.sets.entry(key).or_default().remove_for_ever(value);
             }
         }
         Reply::Is(there)
@@ -319,7 +315,7 @@ impl Gossip {
     /// Applies a record and persists it.
     fn change(&mut self, record: Record, out: &mut Output) {
         self.last.push(match &record {
-            Record::Boot { .. } | Record::Spread => return,
+            Record::Boot { .. } => return,
             Record::Counted { key, .. } => ObjectId::Counter(*key),
             Record::Added { key, .. } | Record::Removed { key, .. } => ObjectId::Set(*key),
             Record::Joined { name, .. } => *name,
@@ -335,17 +331,8 @@ impl Gossip {
         if self.records <= self.options.compaction.every.max(2 * needed) {
             return out.push(Effect::Persist(record));
         }
-        let everywhere = self.acked.values().copied().min().unwrap_or(0);
-        let mut records = vec![Record::Boot { number: self.boot }];
-        let mut recent = Vec::new();
-        for (name, state) in self.objects.all() {
-            let is_recent = self.objects.has_changed_since(name, everywhere);
-            if is_recent { &mut recent } else { &mut records }.push(Record::Joined { name, state });
-        }
-        if records.len() > 1 {
-            records.push(Record::Spread);
-        }
-        records.append(&mut recent);
+        let all = self.objects.all().map(|(name, state)| Record::Joined { name, state });
+        let records = [Record::Boot { number: self.boot }].into_iter().chain(all).collect();
         self.records = needed;
         out.push(Effect::Rewrite(records));
     }

@@ -5,14 +5,13 @@ use super::message::{ObjectId, ObjectState, Record};
 use super::set::OrSet;
 use history::{Key, NodeId};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// The counters and sets that a node stores, by key. A counter that was never changed is 0, and such a set is
 /// empty.
 #[derive(Debug, Default)]
 pub struct Objects {
     pub(super) counters: BTreeMap<Key, PnCounter>,
-    pub(super) sets: BTreeMap<Key, Arc<OrSet>>,
+    pub(super) sets: BTreeMap<Key, OrSet>,
     /// The number of changes since the boot.
     pub(super) changes: u64,
     /// The objects by the number of their last change.
@@ -24,17 +23,17 @@ impl Objects {
     /// Applies a record of the node `me`.
     pub(super) fn apply(&mut self, me: NodeId, record: Record) {
         let name = match record {
-            Record::Boot { .. } | Record::Spread => return,
+            Record::Boot { .. } => return,
             Record::Counted { key, slot } => {
                 self.counters.entry(key).or_default().slots.insert(me, slot);
                 ObjectId::Counter(key)
             }
             Record::Added { key, value, dot } => {
-                self.set_mut(key).add(value, dot);
+                self.sets.entry(key).or_default().add(value, dot);
                 ObjectId::Set(key)
             }
             Record::Removed { key, value } => {
-                self.set_mut(key).remove(value);
+                self.sets.entry(key).or_default().remove(value);
                 ObjectId::Set(key)
             }
             Record::Joined { name, state } => {
@@ -45,26 +44,13 @@ impl Objects {
         self.changed(name);
     }
 
-    /// Returns a set in order to change it. Messages and records may share its present state.
-    pub(super) fn set_mut(&mut self, key: Key) -> &mut OrSet {
-        Arc::make_mut(self.sets.entry(key).or_default())
-    }
-
-    /// Returns whether an object has changed after the change with this number.
-    pub(super) fn has_changed_since(&self, name: ObjectId, change: u64) -> bool {
-        self.times.get(&name).is_some_and(|last| *last > change)
-    }
-
     /// Merges a received state into the object.
     fn join(&mut self, name: ObjectId, state: &ObjectState) {
         match (name, state) {
             (ObjectId::Counter(key), ObjectState::Counter(counter)) => {
                 self.counters.entry(key).or_default().join(counter)
             }
-            (ObjectId::Set(key), ObjectState::Set(set)) => {
-                let known = self.sets.entry(key).and_modify(|known| Arc::make_mut(known).join(set));
-                known.or_insert_with(|| Arc::clone(set));
-            }
+            (ObjectId::Set(key), ObjectState::Set(set)) => self.sets.entry(key).or_default().join(set),
             _ => {}
         }
     }

@@ -10,6 +10,7 @@ use history::{NodeId, Value};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 
 /// Identifies one addition of an element to a set. A removal deletes the dots that the removing node has, and
 /// so no concurrent addition.
@@ -24,8 +25,9 @@ pub struct Dot {
 /// A replicated set (an OR-Set): its elements, and how many additions of each node it has seen.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrSet {
-    /// The elements, each with the dots of all additions that were not removed.
-    entries: BTreeSet<(Value, Dot)>,
+    /// The elements, each with the dots of all additions that were not removed. They are sorted, so that the
+    /// many copies and joins of a large set take one pass each.
+    entries: Vec<(Value, Dot)>,
     /// For each node, the number up to which all its additions have been seen.
     pub(super) seen: BTreeMap<NodeId, u64>,
     /// Planted bug remove-by-value: all values that were ever removed.
@@ -43,15 +45,12 @@ impl OrSet {
         self.remove(value);
         let seen = self.seen.entry(dot.node).or_default();
         *seen = dot.number.max(*seen);
-        self.entries.insert((value, dot));
+        self.entries.insert(self.places(value).start, (value, dot));
     }
 
     /// Removes an element with all dots that are known here.
     pub(super) fn remove(&mut self, value: Value) {
-        let dots: Vec<(Value, Dot)> = self.dots(value).copied().collect();
-        for dot in dots {
-            self.entries.remove(&dot);
-        }
+        self.entries.drain(self.places(value));
     }
 
     /// Planted bug remove-by-value: removes the value permanently, including concurrent additions.
@@ -62,31 +61,42 @@ impl OrSet {
     /// Merges another copy: keeps all additions that either has seen, except those that either has seen
     /// removed.
     pub(super) fn join(&mut self, other: &OrSet) {
-        let news: Vec<(Value, Dot)> =
-            other.entries.iter().filter(|(_, dot)| !self.has_seen(*dot)).copied().collect();
-        self.entries.retain(|there| other.entries.contains(there) || !other.has_seen(there.1));
-        self.entries.extend(news);
+        let mut joined = Vec::with_capacity(self.entries.len().max(other.entries.len()));
+        let mut theirs = other.entries.iter().peekable();
+        for ours in &self.entries {
+            while let Some(earlier) = theirs.next_if(|entry| *entry < ours) {
+                joined.extend(Some(earlier).filter(|(_, dot)| !self.has_seen(*dot)));
+            }
+            if theirs.next_if_eq(&ours).is_some() || !other.has_seen(ours.1) {
+                joined.push(*ours);
+            }
+        }
+        joined.extend(theirs.filter(|(_, dot)| !self.has_seen(*dot)));
+        self.entries = joined;
+
         for (node, number) in &other.seen {
             let seen = self.seen.entry(*node).or_default();
             *seen = (*number).max(*seen);
         }
         self.removed_values.extend(&other.removed_values);
-        self.entries.retain(|(value, _)| !self.removed_values.contains(value));
+        if !self.removed_values.is_empty() {
+            self.entries.retain(|(value, _)| !self.removed_values.contains(value));
+        }
     }
 
     fn has_seen(&self, dot: Dot) -> bool {
         self.seen.get(&dot.node).is_some_and(|seen| dot.number <= *seen)
     }
 
-    /// Returns the dots of an element.
-    fn dots(&self, value: Value) -> impl Iterator<Item = &(Value, Dot)> {
-        let least = Dot { node: NodeId(0), number: 0 };
-        self.entries.range((value, least)..).take_while(move |(other, _)| *other == value)
+    /// Returns where the dots of an element are in `entries`, or would be.
+    fn places(&self, value: Value) -> Range<usize> {
+        let begin = self.entries.partition_point(|(other, _)| *other < value);
+        begin..begin + self.entries[begin..].partition_point(|(other, _)| *other == value)
     }
 
     /// Returns whether the set contains an element.
     pub fn contains(&self, value: Value) -> bool {
-        self.dots(value).next().is_some()
+        !self.places(value).is_empty()
     }
 
     /// Returns the elements in ascending order.
