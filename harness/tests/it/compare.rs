@@ -125,8 +125,8 @@ fn asynchronous_replication_loses_a_write_when_its_leader_crashes() {
     let store = TempDir::new().unwrap();
     let cells =
         &compare("raft primary-backup-async --scenarios leader-crash --runs 1 --rate 10", store.path())[0];
-    let lost = [0, 1].map(|column| cells[column]["values"]["lost_writes"][0].as_f64());
-    assert_eq!(lost, [None, Some(1.0)]);
+    let lost = [0, 1].map(|column| cells[column]["lost_in_aimed"].as_u64());
+    assert_eq!(lost, [Some(0), Some(1)]);
 }
 
 #[test]
@@ -441,8 +441,10 @@ fn basic_paxos_costs_more_than_multipaxos() {
 #[test]
 fn a_cell_shows_a_short_failover_and_links_to_its_worst_run() {
     let store = TempDir::new().unwrap();
-    let cell =
-        &compare("raft --scenarios leader-crash --rate 10 --nodes 3 --timeout 100ms", store.path())[0][0];
+    let cell = &compare(
+        "raft --scenarios leader-crash --rate 10 --nodes 3 --timeout 100ms --set election_timeout=140ms --set heartbeat=20ms",
+        store.path(),
+    )[0][0];
     assert_eq!(cell["failovers_ms"].as_array().unwrap().len(), 3, "{cell}");
     assert!(fs::read_to_string(store.path().join("compare.html")).unwrap().contains("new leader after"));
 

@@ -15,23 +15,30 @@ const SETTLING: Duration = Duration::from_secs(1);
 pub fn metrics(result: &RunResult, is_split: bool) -> Vec<(Metric, f64)> {
     let history = &result.history;
     let minority = if is_split { minority(history, result.file.nodes) } else { BTreeSet::new() };
+    let in_minority = if minority.is_empty() {
+        None
+    } else {
+        longest_time_in_doubt(history, |node| minority.contains(&node))
+    };
     let times = [
         (
             Metric::BlockedMs,
             longest_time_in_doubt(history, |node| !minority.contains(&node)).or(result.longest_time_in_doubt),
         ),
-        (Metric::BlockedInMinorityMs, longest_time_in_doubt(history, |node| minority.contains(&node))),
+        (Metric::BlockedInMinorityMs, in_minority),
     ];
     let mut metrics: Vec<_> =
         times.into_iter().filter_map(|(metric, time)| Some((metric, time?.as_secs_f64() * 1e3))).collect();
-    metrics.extend(lost(result));
+    let lost = lost(result);
+    if lost > 0 {
+        metrics.push((Metric::LostWrites, lost as f64));
+    }
     metrics
 }
 
-/// Returns how many acknowledged writes an invalid run has provably lost, if it has lost any.
-pub fn lost(result: &RunResult) -> Option<(Metric, f64)> {
-    let count = if result.verdict() == Verdict::Invalid { lost_writes(&result.history) } else { 0 };
-    (count > 0).then_some((Metric::LostWrites, count as f64))
+/// Returns how many acknowledged writes an invalid run has provably lost.
+pub fn lost(result: &RunResult) -> usize {
+    if result.verdict() == Verdict::Invalid { lost_writes(&result.history) } else { 0 }
 }
 
 /// Returns the nodes that a partition of the run has cut off from a majority.

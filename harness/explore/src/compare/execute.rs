@@ -211,9 +211,7 @@ impl Cell {
         let name = source.and_then(|source| source.file.file_stem()).unwrap_or_default();
         let worst = self.aimed.entry(name.to_string_lossy().into_owned()).or_insert(Verdict::Valid);
         *worst = aimed::verdict(result).max(*worst);
-        if let Some((metric, count)) = damage::lost(result) {
-            self.measured.values.entry(metric).or_default().push(count);
-        }
+        self.lost_in_aimed = self.lost_in_aimed.max(damage::lost(result));
     }
 
     /// Makes a run the example of the cell.
@@ -229,7 +227,8 @@ impl Cell {
     /// Adds the values of a run, and returns the percentage of operations that it served under its faults.
     fn add_measurements(&mut self, result: &RunResult, row: &str) -> f64 {
         let measured = &mut self.measured;
-        let timeline = Timeline::of(&result.history, &result.analysis.faults, result.file.rate);
+        let failover = if row == RANDOM { None } else { failover(result) };
+        let timeline = Timeline::of(&result.history, &result.analysis.faults, failover, result.file.rate);
         // With --swarm, runs can have different workloads, and the last one is recorded.
         measured.level = result.file.level();
 
@@ -253,9 +252,7 @@ impl Cell {
             self.write_ms_by_zone.entry(zone).or_default().push(latency);
         }
         self.recoveries_ms.extend(&timeline.recoveries_ms);
-        if row != RANDOM {
-            self.failovers_ms.extend(failover(result).map(|time| time.as_secs_f64() * 1e3));
-        }
+        self.failovers_ms.extend(failover.map(|time| time.as_secs_f64() * 1e3));
 
         let served = timeline.served_percent.unwrap_or_default();
         self.timelines.push(timeline);

@@ -105,6 +105,9 @@ pub struct Cell {
     /// The aimed scenarios that have run, with their worst verdicts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub aimed: BTreeMap<String, Verdict>,
+    /// The most acknowledged writes that one of these scenarios has lost.
+    #[serde(default)]
+    pub lost_in_aimed: usize,
     #[serde(skip)]
     pub timelines: Vec<Timeline>,
     /// The values for a baseline that [`Comparison::counts_only_ok`].

@@ -21,7 +21,11 @@ pub fn conditions(
     columns: &[PreparedColumn],
     common: Option<&Environment>,
 ) -> String {
-    let nodes = distinct(columns, |file| file.nodes.to_string());
+    let mut nodes = distinct(columns, |file| file.nodes.to_string()) + " nodes";
+    if request.axis.is_none() && columns.windows(2).any(|pair| pair[0].file.nodes != pair[1].file.nodes) {
+        let sizes = columns.iter().map(|it| format!("{} has {}", it.column.name, it.file.nodes));
+        nodes += &format!(" ({})", sizes.collect::<Vec<_>>().join(", "));
+    }
     let target = distinct(columns, |file| match file.target.as_str() {
         "sim" => "the simulator, in virtual time".to_owned(),
         other => other.to_owned(),
@@ -34,7 +38,7 @@ pub fn conditions(
         );
     let runs = counted(request.runs, "run", "runs");
     let mut words = format!(
-        "{nodes} nodes on {target}; workload {workload} at {rate} operations per second; {runs} for each cell."
+        "{nodes} on {target}; workload {workload} at {rate} operations per second; {runs} for each cell."
     );
 
     if let Some(zones) = common.and_then(Environment::zones_in_words) {
@@ -214,14 +218,6 @@ pub fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[
             "No workload suits all systems: {workloads}. The rows of successes, latency, messages, bytes and syncs cannot be compared between \
              workloads. Safety and outages can."
         ));
-    }
-    if request.axis.is_none() && columns.windows(2).any(|pair| pair[0].file.nodes != pair[1].file.nodes) {
-        let sizes = columns
-            .iter()
-            .map(|PreparedColumn { column, file, .. }| format!("{} has {}", column.name, file.nodes))
-            .collect::<Vec<_>>()
-            .join(", ");
-        notes.push(format!("The numbers of nodes differ: {sizes}."));
     }
     for PreparedColumn { column, file, .. } in columns {
         if workload::needs_transactions(column)

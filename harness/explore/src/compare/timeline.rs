@@ -2,9 +2,10 @@
 
 use super::measure::{Metric, answers_in, quantile, time_of};
 use super::successes::Successes;
-use history::History;
+use history::{FailReason, History, Outcome};
 use runner::check::fault_results::{FaultAttempt, FaultResult};
 use runner::check::statistics::main_phase;
+use std::time::Duration;
 
 /// The shortest time without a successful write that counts as an outage, in seconds.
 const SHORTEST_OUTAGE: f64 = 0.25;
@@ -50,6 +51,15 @@ impl Period {
     }
 }
 
+/// The shares of operations, in percent, once a system has had time to react to a fault.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Settled {
+    pub served: f64,
+    /// The transactions that were aborted no later than others succeeded. They met another transaction,
+    /// whereas one that waits for a failed node is aborted only after a timeout.
+    pub conflicts: f64,
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct Timeline {
     /// The length of an interval, in seconds.
@@ -68,6 +78,8 @@ pub struct Timeline {
     pub recoveries_ms: Vec<f64>,
     /// The share of successes among the operations that began under a fault; without faults, among all.
     pub served_percent: Option<f64>,
+    /// How the operations fared in the second half of the fault, if there was only one.
+    pub settled: Option<Settled>,
     /// The rate before the first fault, if it was below the planned one.
     pub shortfall: Option<Shortfall>,
     end: f64,
@@ -77,11 +89,19 @@ pub struct Timeline {
 struct Operation {
     begin: f64,
     success: Option<f64>,
+    /// How long it took, if it was aborted.
+    aborted_after: Option<f64>,
     is_write: bool,
 }
 
 impl Timeline {
-    pub fn of(history: &History, attempts: &[FaultAttempt], planned_rate: f64) -> Timeline {
+    /// `failover` is the time from the fault to a new leader, if there was one.
+    pub fn of(
+        history: &History,
+        attempts: &[FaultAttempt],
+        failover: Option<Duration>,
+        planned_rate: f64,
+    ) -> Timeline {
         let (begin, end) = main_phase(history);
         let main_seconds = end.since(begin).as_secs_f64();
 
@@ -89,14 +109,15 @@ impl Timeline {
         let mut operations = Vec::new();
         for op in history.ops() {
             let invoked = time_of(history, op.invoked).since(begin).as_secs_f64();
-            let success = match op.completed {
-                Some(event) if is_answered(op.outcome) => {
-                    Some(time_of(history, event).since(begin).as_secs_f64())
-                }
-                _ => None,
-            };
+            let ended = op.completed.map(|event| time_of(history, event).since(begin).as_secs_f64());
+            let is_aborted = *op.outcome == Outcome::Fail(FailReason::Aborted);
             if invoked < main_seconds {
-                operations.push(Operation { begin: invoked, success, is_write: !op.call.is_read() });
+                operations.push(Operation {
+                    begin: invoked,
+                    success: ended.filter(|_| is_answered(op.outcome)),
+                    aborted_after: ended.filter(|_| is_aborted).map(|ended| ended - invoked),
+                    is_write: !op.call.is_read(),
+                });
             }
         }
 
@@ -105,10 +126,16 @@ impl Timeline {
                 from: fault.at.since(begin).as_secs_f64(),
                 to: fault.until.unwrap_or(end).min(end).since(begin).as_secs_f64(),
             });
-        Timeline::new(&operations, faults.collect(), main_seconds, planned_rate)
+        Timeline::new(&operations, faults.collect(), failover, main_seconds, planned_rate)
     }
 
-    fn new(operations: &[Operation], mut faults: Vec<Period>, end: f64, planned_rate: f64) -> Timeline {
+    fn new(
+        operations: &[Operation],
+        mut faults: Vec<Period>,
+        failover: Option<Duration>,
+        end: f64,
+        planned_rate: f64,
+    ) -> Timeline {
         let has_writes = operations.iter().any(|op| op.is_write);
         let writes: Vec<_> = operations.iter().filter(|op| op.is_write || !has_writes).collect();
 
@@ -117,7 +144,7 @@ impl Timeline {
         // Steps in quick succession make up one failure, which is complete with the last.
         beginnings.reverse();
         beginnings.dedup_by(|earlier, later| *later - *earlier < SHORTEST_OUTAGE);
-        let outages = outages(&writes, faults.first().map_or(end, |fault| fault.from), end);
+        let outages = outages(&writes, faults.first().map_or(end, |fault| fault.from), failover, end);
         let successes = Successes::new(writes.iter().map(|op| (op.begin, op.success.unwrap_or(end))));
         let recoveries_ms = beginnings
             .into_iter()
@@ -156,6 +183,7 @@ impl Timeline {
             throughput: latencies.iter().map(|all| all.len() as f64 / interval).collect(),
             latency_ms: latencies.into_iter().map(|all| quantile(all, 0.5)).collect(),
             served_percent: served_percent(operations, &faults, planned_rate),
+            settled: settled(operations, &faults, planned_rate),
             shortfall: shortfall(operations, faults.first().map_or(end, |fault| fault.from), planned_rate),
             faults,
             outages,
@@ -226,8 +254,31 @@ fn served_percent(operations: &[Operation], faults: &[Period], planned_rate: f64
     if sent == 0 { None } else { Some(100.0 * served as f64 / sent as f64) }
 }
 
+fn settled(operations: &[Operation], faults: &[Period], planned_rate: f64) -> Option<Settled> {
+    let [fault] = faults else { return None };
+    let half = Period { from: fault.from.midpoint(fault.to), to: fault.to };
+    let late = || operations.iter().filter(|op| (half.from..half.to).contains(&op.begin));
+    // An operation that has waited for the repair was not served during the fault.
+    let latencies =
+        || late().filter_map(|op| Some(op.success.filter(|success| *success < half.to)? - op.begin));
+    let slowest = latencies().reduce(f64::max)?;
+    let decided = late().filter(|op| op.begin + slowest < half.to);
+
+    let (mut sent, mut served, mut conflicts) = (0.0, 0.0, 0.0);
+    for op in decided {
+        sent += 1.0;
+        served += f64::from(op.success.is_some_and(|success| success < half.to));
+        conflicts += f64::from(op.aborted_after.is_some_and(|after| after <= slowest));
+    }
+    // Clients that hang send less than before.
+    let rate_before = operations.partition_point(|op| op.begin < fault.from) as f64 / fault.from;
+    let due = rate_before.min(planned_rate) * (half.seconds() - slowest);
+    let keeps_up = sent > 0.0 && sent >= due - 4.0 * due.sqrt();
+    keeps_up.then(|| Settled { served: 100.0 * served / sent, conflicts: 100.0 * conflicts / sent })
+}
+
 /// Returns the long periods in which no write succeeded.
-fn outages(writes: &[&Operation], first_fault: f64, end: f64) -> Vec<Period> {
+fn outages(writes: &[&Operation], first_fault: f64, failover: Option<Duration>, end: f64) -> Vec<Period> {
     if writes.is_empty() {
         return Vec::new();
     }
@@ -252,10 +303,16 @@ fn outages(writes: &[&Operation], first_fault: f64, end: f64) -> Vec<Period> {
     times
         .windows(2)
         .map(|pair| Period { from: pair[0], to: pair[1] })
-        .filter(|period| {
-            let is_first = period.from <= first_fault && first_fault < period.to;
+        .filter_map(|gap| {
+            let is_first = gap.from <= first_fault && first_fault < gap.to;
             let writes = if is_first { WRITES_IN_FIRST_OUTAGE } else { WRITES_IN_OUTAGE };
-            period.seconds() >= shortest.max(writes * usual).min(end)
+            if gap.seconds() >= shortest.max(writes * usual).min(end) {
+                return Some(gap);
+            }
+            // Chance may explain a shorter gap, except for the part in which the cluster had no leader.
+            let elected = first_fault + failover?.as_secs_f64();
+            let leaderless = Period { from: gap.from.max(first_fault), to: gap.to.min(elected) };
+            (leaderless.seconds() >= shortest.max((elected - first_fault) / 2.0)).then_some(leaderless)
         })
         .collect()
 }
@@ -273,9 +330,9 @@ mod tests {
         let mut writes = Vec::new();
         for number in (0..400).chain(600..1000) {
             let begin = f64::from(number) / 100.0;
-            writes.push(Operation { begin, success: Some(begin + 0.5), is_write: true });
+            writes.push(Operation { begin, success: Some(begin + 0.5), aborted_after: None, is_write: true });
         }
-        let outages = Timeline::new(&writes, Vec::new(), 10.0, 100.0).outages;
+        let outages = Timeline::new(&writes, Vec::new(), None, 10.0, 100.0).outages;
         assert_eq!(outages, [period(3.99 + 0.5, 6.5)]);
     }
 
@@ -284,10 +341,39 @@ mod tests {
         let mut writes = Vec::new();
         for number in (0..16).chain(26..40).chain(50..80) {
             let begin = f64::from(number) / 8.0;
-            writes.push(Operation { begin, success: Some(begin), is_write: true });
+            writes.push(Operation { begin, success: Some(begin), aborted_after: None, is_write: true });
         }
-        let outages = Timeline::new(&writes, vec![period(2.0, 9.0)], 10.0, 8.0).outages;
+        let outages = Timeline::new(&writes, vec![period(2.0, 9.0)], None, 10.0, 8.0).outages;
         assert_eq!(outages, [period(1.875, 3.25)]);
+    }
+
+    #[test]
+    fn a_short_gap_counts_if_a_leader_was_elected_in_it() {
+        let begins = (0..16).chain(20..80).map(|number| f64::from(number) / 8.0);
+        let writes = Vec::from_iter(begins.map(|begin| Operation {
+            begin,
+            success: Some(begin),
+            aborted_after: None,
+            is_write: true,
+        }));
+        let outages = |failover| Timeline::new(&writes, vec![period(2.0, 9.0)], failover, 10.0, 8.0).outages;
+        assert_eq!(outages(None), []);
+        assert_eq!(outages(Some(Duration::from_millis(375))), [period(2.0, 2.375)]);
+    }
+
+    #[test]
+    fn only_a_quick_abort_is_a_conflict() {
+        for (after, conflicts) in [(0.001, 25.0), (0.6, 0.0)] {
+            let operation = |number: u32| {
+                let begin = f64::from(number) / 100.0;
+                let aborted_after = number.is_multiple_of(4).then_some(after);
+                let success = aborted_after.is_none().then_some(begin + 0.005);
+                Operation { begin, success, aborted_after, is_write: true }
+            };
+            let operations: Vec<_> = (0..1200).map(operation).collect();
+            let timeline = Timeline::new(&operations, vec![period(2.0, 10.0)], None, 12.0, 100.0);
+            assert_eq!(timeline.settled, Some(Settled { served: 75.0, conflicts }));
+        }
     }
 
     #[test]
@@ -296,9 +382,9 @@ mod tests {
         for number in 0..800 {
             let begin = f64::from(number) / 100.0;
             let success = if number < 50 { begin } else { 14.0 };
-            writes.push(Operation { begin, success: Some(success), is_write: true });
+            writes.push(Operation { begin, success: Some(success), aborted_after: None, is_write: true });
         }
-        let outages = Timeline::new(&writes, vec![period(0.5, 14.0)], 14.0, 100.0).outages;
+        let outages = Timeline::new(&writes, vec![period(0.5, 14.0)], None, 14.0, 100.0).outages;
         assert_eq!(outages, [period(0.49, 14.0)]);
     }
 
@@ -310,12 +396,14 @@ mod tests {
             Operation {
                 begin,
                 is_write,
+                aborted_after: None,
                 success: (!is_write || !(from..to).contains(&begin)).then_some(begin),
             }
         };
         Timeline::new(
             &(0..10 * per_second).map(operation).collect::<Vec<_>>(),
             vec![period(2.0, 6.0), period(1.875, 2.0)],
+            None,
             10.0,
             per_second.into(),
         )
@@ -343,10 +431,14 @@ mod tests {
     fn operations_that_hanging_clients_could_not_send_count_as_failures() {
         let sent =
             (0..1000).filter(|number| !(200..500).contains(number)).map(|number| f64::from(number) / 100.0);
-        let operations =
-            Vec::from_iter(sent.map(|begin| Operation { begin, success: Some(begin), is_write: true }));
+        let operations = Vec::from_iter(sent.map(|begin| Operation {
+            begin,
+            success: Some(begin),
+            aborted_after: None,
+            is_write: true,
+        }));
         assert_eq!(
-            Timeline::new(&operations, vec![period(2.0, 6.0)], 10.0, 100.0).served_percent,
+            Timeline::new(&operations, vec![period(2.0, 6.0)], None, 10.0, 100.0).served_percent,
             Some(25.0)
         );
     }
@@ -356,8 +448,9 @@ mod tests {
         for (sent, planned, reached) in
             [(500, 100.0, Some(50.0)), (950, 100.0, None), (15, 2.0, None), (5, 0.0, None)]
         {
-            let operations: Vec<_> =
-                (0..sent).map(|_| Operation { begin: 1.0, success: None, is_write: true }).collect();
+            let operations: Vec<_> = (0..sent)
+                .map(|_| Operation { begin: 1.0, success: None, aborted_after: None, is_write: true })
+                .collect();
             assert_eq!(shortfall(&operations, 10.0, planned).map(|rate| rate.reached), reached, "{sent}");
         }
     }

@@ -3,7 +3,7 @@
 //! They say where safety ends, who stays down or blocks, and which column is best at what. A lead counts
 //! only if each run of one column is better than each run of the other.
 
-use super::matrix::{HEALTHY_PERCENT, MIN_LEAD, row_of_costs};
+use super::matrix::{HEALTHY_PERCENT, MIN_LEAD, lost_under_load, recovered, row_of_costs};
 use super::table::number;
 use crate::compare::measure::{Metric, Spread};
 use crate::compare::scenario::{NO_FAULT, RANDOM};
@@ -43,9 +43,14 @@ pub fn sentences(comparison: &Comparison) -> Vec<String> {
     ));
     sentences.extend(answer.blocking());
     sentences.extend(answer.by_column(
-        is_partly_up,
+        |cell| is_partly_up(cell) && recovered(cell).is_none(),
         "serves only some operations",
         "serve only some operations",
+    ));
+    sentences.extend(answer.by_column(
+        |cell| is_partly_up(cell) && recovered(cell).is_some(),
+        "fails some operations at first, and recovers without the repair,",
+        "fail some operations at first, and recover without the repair,",
     ));
     sentences.extend(answer.saturation());
     sentences.extend(answer.failovers());
@@ -154,12 +159,17 @@ impl Answer<'_> {
         let mut sentences = self.by_column(is_unsafe, "is UNSAFE", "are UNSAFE");
         let rows = &self.comparison.scenarios;
         for (column, name) in self.names.iter().enumerate() {
-            let losses = rows.iter().map(|row| (most(&row.cells[column], Metric::LostWrites), &row.name));
-            if let Some((lost, row)) = losses.max_by(|one, other| one.0.total_cmp(&other.0))
-                && lost > 0.0
-            {
-                sentences
-                    .push(format!("{name} has lost acknowledged writes: at least {lost} in a run of {row}."));
+            let mut losses = Vec::new();
+            for Row { name: row, cells, .. } in rows {
+                match (lost_under_load(&cells[column]), cells[column].lost_in_aimed) {
+                    (Some(lost), _) => losses.push(format!("{lost} in a run of {row}")),
+                    (None, 0) => {}
+                    (None, lost) => losses.push(format!("{lost} in {row} if the fault is aimed at a write")),
+                }
+            }
+            if !losses.is_empty() {
+                losses.truncate(MAX_NAMED_ROWS);
+                sentences.push(format!("{name} has lost acknowledged writes: {}.", losses.join("; ")));
             }
         }
 

@@ -7,7 +7,7 @@
 use super::table;
 use crate::compare::measure::{Metric, Spread};
 use crate::compare::scenario::{NO_FAULT, RANDOM};
-use crate::compare::timeline::Timeline;
+use crate::compare::timeline::{Settled, Timeline};
 use crate::compare::{Cell, Comparison, Row};
 use checkers::Verdict;
 use serde::Serialize;
@@ -16,6 +16,8 @@ use serde::Serialize;
 const BLOCKED_MS: f64 = 1000.0;
 /// A system that serves a smaller share of its operations is degraded.
 pub const HEALTHY_PERCENT: f64 = 90.0;
+/// By how many points that share must rise during a fault to show a recovery.
+const RECOVERY_POINTS: f64 = 5.0;
 /// From this factor on, a higher latency under the fault is shown.
 const SLOWER: f64 = 4.0;
 /// Fewer runs do not show the noise, so no column counts as the best.
@@ -51,12 +53,15 @@ impl Summary {
         if worst == Verdict::Invalid {
             let invalid = cell.verdicts.iter().filter(|verdict| **verdict == worst).count();
             let aimed = cell.aimed.iter().find(|(_, verdict)| **verdict == worst);
+            let lost = lost_under_load(cell);
             let mut details = vec![match aimed {
-                Some((name, _)) => format!("in the aimed scenario {name}"),
-                None => format!("in {invalid} of {} runs", cell.verdicts.len()),
+                Some((name, _)) if lost.is_none() => format!("in the aimed scenario {name}"),
+                _ => format!("in {invalid} of {} runs", cell.verdicts.len()),
             }];
-            if let Some(lost) = cell.measured.spread(Metric::LostWrites) {
-                details.push(format!("lost writes: at least {}", lost.most));
+            match (lost, cell.lost_in_aimed) {
+                (Some(lost), _) => details.push(format!("lost writes: {lost}")),
+                (None, 0) => {}
+                (None, lost) => details.push(format!("lost writes: {lost} there, none seen under load")),
             }
             return Summary::of_safety("unsafe", format!("UNSAFE{mark}"), details);
         }
@@ -76,8 +81,11 @@ impl Summary {
         let succeeded = served.least;
         let served = succeeded + aborted.most;
         let is_contended = aborted.most > 0.0 && served >= HEALTHY_PERCENT;
+        let recovered = recovered(cell).filter(|_| served < HEALTHY_PERCENT);
         let availability = if down.most > 0.0 && !is_contended {
             format!("down {}", seconds(down))
+        } else if recovered.is_some() {
+            "partly up at first".to_owned()
         } else if served < HEALTHY_PERCENT {
             "partly up".to_owned()
         } else {
@@ -93,6 +101,10 @@ impl Summary {
         };
         let mut details = vec![if is_stuck {
             until.to_owned()
+        } else if let Some(Settled { served, conflicts }) = recovered {
+            let conflicts =
+                if conflicts >= 1.0 { format!(" and {conflicts:.0} % conflicts") } else { String::new() };
+            format!("{succeeded:.0} % ok, later {served:.0} % ok{conflicts}")
         } else if aborted.most >= 1.0 {
             format!("{succeeded:.0} % ok and {:.0} % aborted", aborted.most)
         } else {
@@ -117,7 +129,7 @@ impl Summary {
         let grade = match worst {
             _ if is_stuck || stuck_runs > 0 => "stuck",
             Verdict::Unknown => "untested",
-            _ if served < HEALTHY_PERCENT || details.len() > 1 => "degraded",
+            _ if served < HEALTHY_PERCENT && recovered.is_none() || details.len() > 1 => "degraded",
             _ => "good",
         };
         let in_minority = cell.measured.spread(Metric::BlockedInMinorityMs).unwrap_or_default().most;
@@ -149,6 +161,33 @@ impl Summary {
     }
 }
 
+/// Returns how the worst run of a cell served in the second half of its fault, if all runs were healthy then,
+/// and the worst was clearly better than in the whole fault.
+pub fn recovered(cell: &Cell) -> Option<Settled> {
+    let all: Vec<Settled> = cell.timelines.iter().map(|run| run.settled).collect::<Option<_>>()?;
+    let is_healthy = all.iter().all(|run| run.served + run.conflicts >= HEALTHY_PERCENT);
+    if !is_healthy || cell.is_blocked_until_repair() {
+        return None;
+    }
+    // Locks that a lasting fault holds cause conflicts too, but those do not become fewer.
+    let overall = cell.measured.spread(Metric::ServedPercent)?.least;
+    let worst = all.into_iter().min_by(|one, other| one.served.total_cmp(&other.served));
+    worst.filter(|worst| worst.served >= overall + RECOVERY_POINTS)
+}
+
+/// Says how many acknowledged writes the runs of a cell with load have lost, if any has lost some.
+pub fn lost_under_load(cell: &Cell) -> Option<String> {
+    let Spread { least, most, .. } = cell.measured.spread(Metric::LostWrites)?;
+    let least =
+        if cell.measured.values(Metric::LostWrites).len() < cell.timelines.len() { 0.0 } else { least };
+    // Only a set shows each loss: a later write to a register hides an earlier one.
+    Some(match cell.measured.workload() {
+        "set" if least == most => most.to_string(),
+        "set" => format!("{least} to {most}"),
+        _ => format!("at least {most}"),
+    })
+}
+
 /// Returns the range of some milliseconds in seconds; only the median if the runs nearly agree.
 fn seconds(Spread { least, median, most }: Spread) -> String {
     if most - least <= (AGREEING_SHARE * median).max(AGREEING_MS) {
@@ -161,6 +200,9 @@ fn seconds(Spread { least, median, most }: Spread) -> String {
 /// Explains the words in the cells.
 pub fn legend(comparison: &Comparison) -> String {
     let mut text = "Safe: these runs had no anomaly, nor had the scenarios that aim at their fault. Down: the total time without a successful write. Ok: the operations of the fault's period that succeeded, in the worst run.".to_owned();
+    if comparison.cells().any(|cell| recovered(cell).is_some()) {
+        text += " Later: in the second half of that period.";
+    }
     if comparison.cells().any(|cell| cell.measured.spread(Metric::BlockedMs).is_some()) {
         text += " Blocked: the longest time that a transaction held locks without a decision, if over 1 s.";
     }
@@ -272,7 +314,7 @@ mod tests {
             ([100.0, 95.0, 100.0], "good", "safe, up, 95 % ok"),
             ([100.0, 33.0, 100.0], "degraded", "safe, partly up, 33 % ok"),
         ] {
-            let timeline = Timeline::of(&history::History::new(), &[], 0.0);
+            let timeline = Timeline::of(&history::History::new(), &[], None, 0.0);
             let mut cell =
                 Cell { verdicts: vec![Verdict::Valid; 3], timelines: vec![timeline; 3], ..Cell::default() };
             cell.measured.values.insert(Metric::ServedPercent, served.to_vec());
