@@ -91,7 +91,8 @@ pub(super) fn check(logs: &Logs<'_>, keys: &Keys<'_, '_>) -> Blocking {
         )),
         (_, None) => Blocking::NotTested(
             "no participants were seen to be in doubt and to decide while their coordinator had failed; let a \
-             scenario stop it after the votes (docs/guides/own-system.md), or use --expect atomic"
+             scenario stop it after the votes (docs/guides/own-system.md), and lengthen its wait \
+             before the kill if it is too early, or use --expect atomic"
                 .to_owned(),
         ),
     }

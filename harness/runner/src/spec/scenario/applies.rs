@@ -185,11 +185,23 @@ fn check_family(family: Family, system: &SystemSpec) -> Result<(), String> {
         (Family::Consensus, SystemSpec::Defined(definition)) if definition.speaks_maelstrom() => {
             Err(format!("the setting `requests` of {name} has no \"status\""))
         }
+        (Family::Consensus, SystemSpec::Defined(_)) if promises_commits(system) => {
+            Err(format!("{name} is a commit protocol"))
+        }
         (Family::Consensus, SystemSpec::Defined(_)) => Err(format!("{name} has no leader probe")),
         (Family::Commit, SystemSpec::Protocol(_)) if protocols::commits_across_nodes(name) => Ok(()),
         (Family::Commit, SystemSpec::Defined(_)) if !system.reports_leader() => Ok(()),
+        (Family::Commit, SystemSpec::Defined(_)) if promises_commits(system) => {
+            Err(format!("{name} has a leader probe; remove it if its nodes vote on transactions"))
+        }
         (Family::Commit, _) => Err(format!("{name} is no commit protocol")),
     }
+}
+
+/// Returns whether a system has a guarantee for the workload `commit`.
+fn promises_commits(system: &SystemSpec) -> bool {
+    workloads::lookup("commit")
+        .is_ok_and(|commit| crate::spec::setup::documented_level(system, commit).is_ok())
 }
 
 /// Checks that the system has the calls of a scenario, and a guarantee for them.
