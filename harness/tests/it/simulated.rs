@@ -253,3 +253,28 @@ fn nodes_under_resource_pressure_stay_valid() {
         }
     });
 }
+
+#[test]
+#[ignore = "soak: simulates many transactions"]
+fn soak_a_node_of_sharded_catches_up_by_snapshots_and_restarts_from_them() {
+    // While n3 is down, each group applies more entries than its log keeps. Later n3 is needed for a quorum.
+    let steps = [
+        (200, "kill:n3"),
+        (9_000, "repair:kill"),
+        (10_500, "kill:n3"),
+        (10_600, "repair:kill"),
+        (11_000, "kill:n1"),
+    ];
+    let test = Test::new("sharded").on(Target::sim()).nodes(3).seed(1).workload("commit");
+    let test = test.with(|spec| {
+        spec.keys = Some(1000);
+        spec.concurrency = Some("100".to_owned());
+    });
+    let result = test.rate(2000.0).seconds(13).plan(steps).simulated();
+    assert_eq!(require_valid(&result), Ok(()));
+    let entries = result.history.entries();
+    let late = result.history.ops().filter(|op| {
+        op.outcome.is_ok() && (12..13).contains(&entries[op.invoked].time.since(entries[0].time).as_secs())
+    });
+    assert!(late.count() > 100);
+}

@@ -101,9 +101,8 @@ impl ReportPage {
         let known = crate::spec::secrets::known();
         let meta = known.masked(&self.meta(analysis, history, &window, &columns).to_string());
 
-        // Large histories would take longer to compress than to check.
-        let level = if columns.operations() > 100_000 { Compression::fast() } else { Compression::default() };
-        let mut packed = GzEncoder::new(Vec::new(), level);
+        // With a higher level, a history takes longer to compress than to check.
+        let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
         packed.write_all(&u32::try_from(meta.len()).map_err(io::Error::other)?.to_le_bytes())?;
         packed.write_all(meta.as_bytes())?;
         packed.write_all(&vec![0; meta.len().next_multiple_of(4) - meta.len()])?;

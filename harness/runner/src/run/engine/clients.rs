@@ -20,6 +20,8 @@ pub struct Clients {
     balance_rng: Rng,
     /// The zones, if they say where the clients are.
     zones: Option<Arc<Zones>>,
+    /// The last result of [`Clients::homes`], after the nodes for which it holds.
+    homes: (Vec<NodeId>, Arc<[NodeId]>),
 }
 
 struct Worker {
@@ -44,6 +46,7 @@ impl Clients {
             balance: Balance::Sticky,
             balance_rng: rng.split("balance"),
             zones: None,
+            homes: Default::default(),
         }
     }
 
@@ -135,11 +138,16 @@ impl Clients {
     }
 
     /// Returns the usual node of each worker, or nothing if clients follow the leader.
-    pub fn homes(&self) -> Vec<NodeId> {
+    pub fn homes(&mut self) -> Arc<[NodeId]> {
         if self.balance == Balance::Leader || self.nodes.is_empty() {
-            return Vec::new();
+            return Arc::default();
         }
-        self.workers.iter().zip(0..).map(|(worker, turn)| self.node_in_turn(worker.process, turn)).collect()
+        if self.homes.0 != self.nodes {
+            let homes =
+                self.workers.iter().zip(0..).map(|(worker, turn)| self.node_in_turn(worker.process, turn));
+            self.homes = (self.nodes.clone(), homes.collect());
+        }
+        Arc::clone(&self.homes.1)
     }
 
     fn node_in_turn(&self, process: ProcessId, turn: u64) -> NodeId {

@@ -145,7 +145,7 @@ impl Engine<'_> {
         for request in std::mem::take(&mut self.state.requests.calls) {
             self.record_call(request, phase)?;
         }
-        let homes = if phase == Phase::Main { Vec::new() } else { self.state.clients.homes() };
+        let homes = if phase == Phase::Main { Default::default() } else { self.state.clients.homes() };
         let is_stopped = phase == Phase::Main && self.state.requests.is_load_stopped;
         while self.state.may_call() && !is_stopped {
             let context = Context {
