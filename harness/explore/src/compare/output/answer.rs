@@ -293,7 +293,10 @@ impl Answer<'_> {
         let factor = highest.median / lowest.median;
         let times = if factor.is_finite() { format!(", {factor:.1} times as much") } else { String::new() };
         let low = match number(last_of_best) {
-            _ if metric == Metric::UnavailableMs && last_of_best == 0.0 => "too short to count".to_owned(),
+            _ if metric == Metric::UnavailableMs && last_of_best == 0.0 => {
+                let gaps = best.iter().map(|column| most(&row.cells[*column], Metric::OutageMs));
+                format!("no gap was longer than {}{unit}", number(gaps.fold(0.0, f64::max)))
+            }
             last if last == low => format!("{low}{unit}"),
             last => format!("{low} to {last}{unit}"),
         };

@@ -142,7 +142,7 @@ impl Summary {
         if down.most == 0.0
             && let Some(failover) = Spread::of(&cell.failovers_ms)
         {
-            details.push(format!("new leader after {:.0} ms", failover.median));
+            details.push(format!("new leader seen after {:.0} ms", failover.median));
         }
         Summary {
             grade,
