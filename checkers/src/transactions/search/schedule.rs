@@ -272,7 +272,7 @@ impl<'r> Execution<'r> {
         }
     }
 
-    /// Takes the transaction with the earliest deadline from the heap `ready`, unless it is beyond the horizon.
+    /// Takes the most urgent transaction from the heap `ready`, unless it is beyond the horizon.
     fn next_ready(&mut self) -> Option<Txn> {
         let due = self.dues.get(self.dues_done).map_or(NEVER, |due| due.deadline);
         let Reverse((deadline, txn)) = *self.ready.peek()?;
