@@ -11,6 +11,11 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     postcard::to_vec(value).expect("our own types are always encodable")
 }
 
+/// Returns the number of bytes that [`encode`] gives, and panics as that does.
+pub fn size<T: Serialize>(value: &T) -> usize {
+    postcard::serialized_size(value).expect("our own types are always encodable")
+}
+
 /// Decodes a message or record from the bytes that [`encode`] returned.
 ///
 /// # Errors

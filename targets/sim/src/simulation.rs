@@ -359,7 +359,7 @@ impl<P: Protocol> Simulation<P> {
     pub(crate) fn send(&mut self, from: NodeId, to: NodeId, message: P::Message) {
         debug_assert!(self.machine(from).incarnation > 0, "{from} has never started, and sends a message");
         if self.network.recorded.is_some() {
-            self.network.bytes_sent += wire::encode(&message).len() as u64;
+            self.network.bytes_sent += wire::size(&message) as u64;
         }
         let number = self.network.next_number();
         if let Some(tracer) = &mut self.tracer

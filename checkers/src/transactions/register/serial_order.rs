@@ -15,6 +15,9 @@ use crate::transactions::search::schedule::{self, Due};
 use crate::transactions::search::version_index::VersionIndex;
 use crate::transactions::txn_table::TxnTable;
 
+/// The number of events by which a stale read is first assumed to lag at most.
+const USUAL_LAG: u32 = 4000;
+
 /// Returns a serial order of the transactions that explains every read and respects `respects`, after
 /// executing it again. `None` means that none was found, although there may be one.
 pub(crate) fn order(
@@ -26,10 +29,19 @@ pub(crate) fn order(
 ) -> Option<Vec<u32>> {
     let table = &recorded.table;
     let places = session_places(table);
-    // Most databases respect real time even if they need not, so it is tried first.
-    let tries_real_time = places.is_none() && respects != Order::Realtime;
-    let attempts: &[Order] = if tries_real_time { &[Order::Realtime, respects] } else { &[respects] };
-    for &attempt in attempts {
+    // Most databases respect real time even if they need not, so it is tried first. Most others lag only a
+    // little. Without that assumption, each final read of an old key may undo the whole execution.
+    let mut attempts = Vec::new();
+    if places.is_none() || respects == Order::Realtime {
+        attempts.push((Order::Realtime, Some(0)));
+    }
+    if respects != Order::Realtime {
+        if places.is_none() && table.len() > USUAL_LAG as usize {
+            attempts.push((respects, Some(USUAL_LAG)));
+        }
+        attempts.push((respects, None));
+    }
+    for (attempt, lag) in attempts {
         let mut dues = Vec::with_capacity(table.completions().len());
         for &txn in table.completions() {
             let deadline = match &places {
@@ -39,7 +51,7 @@ pub(crate) fn order(
             dues.push(Due { txn, deadline });
         }
         dues.sort_by_key(|due| due.deadline);
-        if let Some(order) = schedule::order(table, &versions.committed, index, attempt, &dues, budget)
+        if let Some(order) = schedule::order(table, &versions.committed, index, attempt, lag, &dues, budget)
             && replay::explains(recorded, &order, respects)
         {
             return Some(order);

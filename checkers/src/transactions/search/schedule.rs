@@ -100,16 +100,18 @@ impl Nogood {
 }
 
 /// Returns a serial order of the `committed` transactions that explains every read and respects `respects`,
-/// or `None` if none is found. `dues` contains all `ok` transactions, sorted by their deadlines.
+/// or `None` if none is found. `dues` contains all `ok` transactions, sorted by their deadlines. `lag` is an
+/// assumption that saves conflicts: no read begins more events than that after its version was replaced.
 pub(crate) fn order(
     table: &TxnTable,
     committed: &[bool],
     index: &VersionIndex,
     respects: Order,
+    lag: Option<u32>,
     dues: &[Due],
     budget: &Budget,
 ) -> Option<Vec<u32>> {
-    let mut run = Execution::new(table, index, respects, dues);
+    let mut run = Execution { lag, ..Execution::new(table, index, respects, dues) };
     let mut upcoming = (0..table.len() as u32).filter(|txn| committed[*txn as usize]).map(Txn).peekable();
     loop {
         run.admit(&mut upcoming);
@@ -190,6 +192,8 @@ struct Execution<'r> {
     table: &'r TxnTable,
     index: &'r VersionIndex,
     respects: Order,
+    /// By how many events a read may be stale, if that is assumed to be bounded.
+    lag: Option<u32>,
     dues: &'r [Due],
     /// The length of the longest prefix of `dues` in which all transactions have run.
     dues_done: usize,
@@ -232,6 +236,7 @@ impl<'r> Execution<'r> {
             table,
             index,
             respects,
+            lag: None,
             dues,
             dues_done: 0,
             writers: Rows::of(index.initial_versions.len(), writes),
@@ -327,7 +332,7 @@ impl<'r> Execution<'r> {
             }
         }
 
-        // A write waits for the readers of the version that it replaces. With real time, it also waits for
+        // A write waits for the readers of the version that it replaces. With a bounded lag, it also waits for
         // the writers that must run before the last reader of the new version is invoked.
         for (version, object) in self.index.changes(txn.0) {
             let old = self.objects[object as usize].version;
@@ -337,8 +342,9 @@ impl<'r> Execution<'r> {
                     return Some(Wait { txn, other, reason: WaitReason::Reader { version: old } });
                 }
             }
-            let last_read = self.versions[version as usize].last_read;
-            if self.respects == Order::Realtime && last_read > self.table.invoked(txn.0) {
+            let last_read =
+                self.versions[version as usize].last_read.saturating_sub(self.lag.unwrap_or(NEVER));
+            if last_read > self.table.invoked(txn.0) {
                 let writers = self.remaining_writers(object);
                 let mut earlier_writers =
                     writers.take_while(|writer| self.txns[*writer].deadline < last_read);
