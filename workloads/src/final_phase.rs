@@ -52,7 +52,7 @@ pub(crate) fn read_until_agreed(read: fn(Key) -> Call) -> Box<dyn Generator> {
         read,
         keys: BTreeSet::new(),
         sums: Sums::default(),
-        waiting: VecDeque::new(),
+        waiting: BTreeMap::new(),
         open: BTreeMap::new(),
         results: BTreeMap::new(),
         rounds: 0,
@@ -73,7 +73,8 @@ struct Agreement {
     /// The keys without agreement so far.
     keys: BTreeSet<Key>,
     sums: Sums,
-    waiting: VecDeque<WaitingRead>,
+    /// The reads of each worker that has some left in this round.
+    waiting: BTreeMap<u32, VecDeque<WaitingRead>>,
     /// The key of each read that has not completed yet.
     open: BTreeMap<ProcessId, Key>,
     /// The results of this round; `None` for a read that did not succeed.
@@ -87,7 +88,8 @@ struct Agreement {
 }
 
 struct WaitingRead {
-    worker: u32,
+    /// Its place among the reads of all workers.
+    place: usize,
     key: Key,
     /// The node to read, if that is not the usual node of the worker.
     node: Option<NodeId>,
@@ -110,22 +112,31 @@ impl Agreement {
         if self.has_failure && !context.homes.is_empty() {
             without_client.extend(context.nodes.iter().filter(|node| !context.homes.contains(node)));
         }
+        let mut place = 0;
         for &key in &self.keys {
-            self.waiting.extend((0..context.workers).map(|worker| WaitingRead { worker, key, node: None }));
-            for (&node, worker) in without_client.iter().zip((0..context.workers).cycle()) {
-                self.waiting.push_back(WaitingRead { worker, key, node: Some(node) });
+            let at_home = (0..context.workers).map(|worker| (worker, None));
+            let elsewhere = (0..context.workers).cycle().zip(without_client.iter().copied().map(Some));
+            for (worker, node) in at_home.chain(elsewhere) {
+                self.waiting.entry(worker).or_default().push_back(WaitingRead { place, key, node });
+                place += 1;
             }
         }
     }
 
     /// Removes the first waiting read whose worker is free, and returns it with the process of that worker.
     fn take_read(&mut self, context: &Context<'_>) -> Option<(ProcessId, WaitingRead)> {
-        for (index, read) in self.waiting.iter().enumerate() {
-            if let Some(&process) = context.free.iter().find(|free| free.0 % context.workers == read.worker) {
-                return Some((process, self.waiting.remove(index)?));
-            }
+        let first_place =
+            |free: &ProcessId| Some(self.waiting.get(&(free.0 % context.workers))?.front()?.place);
+        let candidates = context.free.iter().filter_map(|free| Some((first_place(free)?, *free)));
+        let (_, process) = candidates.min_by_key(|(place, _)| *place)?;
+
+        let worker = process.0 % context.workers;
+        let reads = self.waiting.get_mut(&worker)?;
+        let read = reads.pop_front()?;
+        if reads.is_empty() {
+            self.waiting.remove(&worker);
         }
-        None
+        Some((process, read))
     }
 }
 
