@@ -442,8 +442,7 @@ fn basic_paxos_costs_more_than_multipaxos() {
 fn a_cell_shows_a_short_failover_and_links_to_its_worst_run() {
     let store = TempDir::new().unwrap();
     let cell = &compare(
-        "raft --scenarios leader-crash --rate 10 --nodes 3 --timeout 100ms \
-         --set election_timeout=140ms --set heartbeat=20ms",
+        "raft --scenarios leader-crash --rate 10 --nodes 3 --timeout 100ms --set election_timeout=100ms",
         store.path(),
     )[0][0];
     assert_eq!(cell["failovers_ms"].as_array().unwrap().len(), 3, "{cell}");
