@@ -162,7 +162,7 @@ impl Summary {
 }
 
 /// Returns how the worst run of a cell served in the second half of its fault, if all runs were healthy then,
-/// and the worst was clearly better than in the whole fault.
+/// and conflicts do not only hide that it goes on failing.
 pub fn recovered(cell: &Cell) -> Option<Settled> {
     let all: Vec<Settled> = cell.timelines.iter().map(|run| run.settled).collect::<Option<_>>()?;
     let is_healthy = all.iter().all(|run| run.served + run.conflicts >= HEALTHY_PERCENT);
@@ -172,7 +172,7 @@ pub fn recovered(cell: &Cell) -> Option<Settled> {
     // Locks that a lasting fault holds cause conflicts too, but those do not become fewer.
     let overall = cell.measured.spread(Metric::ServedPercent)?.least;
     let worst = all.into_iter().min_by(|one, other| one.served.total_cmp(&other.served));
-    worst.filter(|worst| worst.served >= overall + RECOVERY_POINTS)
+    worst.filter(|worst| worst.served >= HEALTHY_PERCENT.min(overall + RECOVERY_POINTS))
 }
 
 /// Says how many acknowledged writes the runs of a cell with load have lost, if any has lost some.
