@@ -332,7 +332,7 @@ impl<'r> Execution<'r> {
             }
         }
 
-        // A write waits for the readers of the version that it replaces. With a bounded lag, it also waits for
+        // A write waits for the readers of the version that it replaces. With a lag, it also waits for
         // the writers that must run before the last reader of the new version is invoked.
         for (version, object) in self.index.changes(txn.0) {
             let old = self.objects[object as usize].version;
