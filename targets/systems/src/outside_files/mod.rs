@@ -9,8 +9,10 @@
 
 mod definition_directory;
 mod of_node;
+mod starts;
 
 pub use of_node::{Report, watch};
+pub use starts::Starts;
 
 use crate::definition::Definition;
 use definition_directory::Snapshot;

@@ -5,7 +5,7 @@
 //! node, and compares modification times with the time at which the node became ready. The supervisor sends
 //! the latest [`Report`] to the harness with each status.
 
-use super::{files_below, open_for_writing};
+use super::{Starts, files_below, open_for_writing};
 use crate::definition::sections::Process;
 use crate::variables::Variables;
 use history::NodeId;
@@ -22,8 +22,6 @@ use std::time::{Duration, SystemTime};
 /// The first and the longest pause between two searches. Most servers open their files early.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
-/// The times of files lag behind the clock by up to one tick of the kernel.
-const TICK: Duration = Duration::from_millis(10);
 /// How many files are reported, which is more than a warning names.
 const MOST_FILES: usize = 20;
 /// What Tribunal itself writes into the directory of a node.
@@ -58,18 +56,16 @@ struct Search {
     ignored: Vec<PathBuf>,
     /// When the directory of the node was created.
     run_begun: Option<SystemTime>,
-    /// When the processes of the node were started.
-    started: SystemTime,
+    starts: Starts,
     ready_since: SystemTime,
     found: BTreeSet<PathBuf>,
 }
 
-/// Searches from now on, and returns the latest report. The node must have just become ready, after a
-/// start that has taken the time `start`.
-pub fn watch(variables: &Variables, processes: &[Process], start: Duration) -> Arc<Mutex<Report>> {
+/// Searches from now on, and returns the latest report. The node must have just become ready.
+pub fn watch(variables: &Variables, processes: &[Process], starts: Starts) -> Arc<Mutex<Report>> {
     let report = Arc::new(Mutex::new(Report { node: NodeId(variables.node.id), files: Vec::new() }));
     let shared = Arc::clone(&report);
-    let mut search = Search::new(variables, processes, start);
+    let mut search = Search::new(variables, processes, starts);
 
     thread::spawn(move || {
         let mut pause = FIRST_PAUSE;
@@ -84,7 +80,7 @@ pub fn watch(variables: &Variables, processes: &[Process], start: Duration) -> A
 }
 
 impl Search {
-    fn new(variables: &Variables, processes: &[Process], start: Duration) -> Search {
+    fn new(variables: &Variables, processes: &[Process], starts: Starts) -> Search {
         // The kernel shows open files by their paths without links.
         let mut variables = variables.clone();
         let data = variables.data.strip_prefix(&variables.dir).unwrap_or(&variables.data).to_owned();
@@ -106,7 +102,7 @@ impl Search {
         Search {
             ignored,
             run_begun: variables.dir.metadata().and_then(|directory| directory.created()).ok(),
-            started: now - start - TICK,
+            starts,
             ready_since: now,
             found: BTreeSet::new(),
             variables,
@@ -142,14 +138,11 @@ impl Search {
 
     fn describe(&self, path: &Path) -> OutsideFile {
         let created = path.metadata().and_then(|file| file.created()).ok();
-        let accessed = path.metadata().and_then(|file| file.accessed()).ok();
-        // With `relatime`, the first read after a change moves the time of access (mount(8)).
-        let is_of_earlier_start = created.is_some_and(|created| created < self.started);
         OutsideFile {
             node: Some(self.variables.node.name.clone()),
             path: self.shown(path),
             is_old: created.is_some() && created < self.run_begun,
-            is_read_again: is_of_earlier_start && accessed >= Some(self.started),
+            is_read_again: path.metadata().is_ok_and(|file| self.starts.has_read_again(&file)),
         }
     }
 }

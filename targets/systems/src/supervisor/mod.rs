@@ -276,7 +276,7 @@ impl NodeSpec {
             jobs.run_all(move |words| node.command_of_user(words));
         }
 
-        let started = Instant::now();
+        let starts = self.record_start()?;
         let mut running = RunningProcesses::default();
         for process in &self.processes {
             let may_miss_files = process.directory.is_some() && !self.start_marker(process).exists();
@@ -298,7 +298,7 @@ impl NodeSpec {
             };
             clocks.push(ClockObserver::new(unit_pid.unwrap_or(child.id()).cast_signed()));
         }
-        self.announce(port, clocks, &lease, started)?;
+        self.announce(port, clocks, &lease, starts)?;
 
         let mut signals =
             Signals::new([SIGCHLD, SIGTERM]).map_err(|error| format!("cannot handle SIGCHLD: {error}"))?;
@@ -306,6 +306,17 @@ impl NodeSpec {
             await_signal(&mut signals);
         }
         Ok(self.stop_processes(&mut running, &stop))
+    }
+
+    /// Records that the node starts now, and returns all its starts; `None` in the simulator, which sees each
+    /// read of a file.
+    fn record_start(&self) -> Result<Option<outside_files::Starts>, String> {
+        if is_inside() {
+            return Ok(None);
+        }
+        let directory = &self.variables.dir;
+        let starts = outside_files::Starts::add(directory);
+        starts.map(Some).map_err(|error| format!("cannot write in {}: {error}", directory.display()))
     }
 
     fn open_port(&self, lease: &Lease, orders: Option<control::Orders>) -> Result<ControlPort, String> {
@@ -623,7 +634,7 @@ impl NodeSpec {
         port: Option<ControlPort>,
         mut clocks: Vec<ClockObserver>,
         lease: &Lease,
-        started: Instant,
+        starts: Option<outside_files::Starts>,
     ) -> Result<(), String> {
         let port = match port {
             Some(port) => port,
@@ -642,11 +653,7 @@ impl NodeSpec {
         let interval = if is_inside() { None } else { Some(PROBE_INTERVAL) };
         let probes = Some(self.probes.clone()).filter(|probes| !probes.is_empty());
         let mut leadership = probes.map(|probes| Leadership::watch(probes, self.variables.clone(), interval));
-        let outside = if is_inside() {
-            None
-        } else {
-            Some(outside_files::watch(&self.variables, &self.processes, started.elapsed()))
-        };
+        let outside = starts.map(|starts| outside_files::watch(&self.variables, &self.processes, starts));
         let status = Box::new(move || {
             let reading = leadership.as_mut().map(Leadership::result).unwrap_or_default();
             let times = clocks.iter_mut().find_map(ClockObserver::times);

@@ -86,7 +86,10 @@ pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, St
         return Ok(0);
     }
 
-    let started = Instant::now();
+    let starts = match &node {
+        Some(node) => node.record_start()?,
+        None => None,
+    };
     let (ready, is_ready) = mpsc::channel();
     let exited = Path::new(RUN).join(&container.directory).join(EXITED);
     let inside = thread::spawn(move || {
@@ -103,7 +106,7 @@ pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, St
     if let Ok(pid) = is_ready.recv()
         && let Some(node) = node
     {
-        node.announce(port, vec![ClockObserver::new(pid)], &lease, started)?;
+        node.announce(port, vec![ClockObserver::new(pid)], &lease, starts)?;
     }
 
     let ended =
