@@ -5,6 +5,7 @@ use super::set::{Dot, OrSet};
 use history::{Key, Value};
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::sync::Arc;
 
 /// Identifies a replicated object by its kind and key. A counter and a set with the same key are different
 /// objects.
@@ -22,8 +23,8 @@ pub enum ObjectId {
 pub enum ObjectState {
     /// The state of a counter.
     Counter(PnCounter),
-    /// The state of a set.
-    Set(OrSet),
+    /// The state of a set. Messages and records share it with the node until that changes it.
+    Set(Arc<OrSet>),
 }
 
 /// A message between gossip nodes, which spreads changes.

@@ -256,7 +256,7 @@ impl Gossip {
             Call::Remove { key, value } => Ok(self.remove(key, value, out)),
             Call::Contains { key, value } => Ok(Reply::Is(self.contains(key, value))),
             Call::Elements { key } => {
-                Ok(Reply::List(self.objects.sets.get(&key).map(OrSet::elements).unwrap_or_default()))
+                Ok(Reply::List(self.objects.sets.get(&key).map(|set| set.elements()).unwrap_or_default()))
             }
             _ => Err(FailReason::Unserved),
         };
@@ -306,7 +306,7 @@ impl Gossip {
             self.change(Record::Removed { key, value }, out);
             // Planted bug remove-by-value: the removal concerns the value and not its known additions.
             if self.has(Bug::RemoveByValue) {
-                self.objects.sets.entry(key).or_default().remove_for_ever(value);
+                self.objects.set_mut(key).remove_for_ever(value);
             }
         }
         Reply::Is(there)

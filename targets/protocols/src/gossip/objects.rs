@@ -5,13 +5,14 @@ use super::message::{ObjectId, ObjectState, Record};
 use super::set::OrSet;
 use history::{Key, NodeId};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The counters and sets that a node stores, by key. A counter that was never changed is 0, and such a set is
 /// empty.
 #[derive(Debug, Default)]
 pub struct Objects {
     pub(super) counters: BTreeMap<Key, PnCounter>,
-    pub(super) sets: BTreeMap<Key, OrSet>,
+    pub(super) sets: BTreeMap<Key, Arc<OrSet>>,
     /// The number of changes since the boot.
     pub(super) changes: u64,
     /// The objects by the number of their last change.
@@ -29,11 +30,11 @@ impl Objects {
                 ObjectId::Counter(key)
             }
             Record::Added { key, value, dot } => {
-                self.sets.entry(key).or_default().add(value, dot);
+                self.set_mut(key).add(value, dot);
                 ObjectId::Set(key)
             }
             Record::Removed { key, value } => {
-                self.sets.entry(key).or_default().remove(value);
+                self.set_mut(key).remove(value);
                 ObjectId::Set(key)
             }
             Record::Joined { name, state } => {
@@ -44,13 +45,18 @@ impl Objects {
         self.changed(name);
     }
 
+    /// Returns a set for a change, which the messages and records that share it do not see.
+    pub(super) fn set_mut(&mut self, key: Key) -> &mut OrSet {
+        Arc::make_mut(self.sets.entry(key).or_default())
+    }
+
     /// Merges a received state into the object.
     fn join(&mut self, name: ObjectId, state: &ObjectState) {
         match (name, state) {
             (ObjectId::Counter(key), ObjectState::Counter(counter)) => {
                 self.counters.entry(key).or_default().join(counter)
             }
-            (ObjectId::Set(key), ObjectState::Set(set)) => self.sets.entry(key).or_default().join(set),
+            (ObjectId::Set(key), ObjectState::Set(set)) => self.set_mut(key).join(set),
             _ => {}
         }
     }

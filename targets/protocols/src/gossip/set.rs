@@ -61,9 +61,12 @@ impl OrSet {
     /// Merges another copy: keeps all additions that either has seen, except those that either has seen
     /// removed.
     pub(super) fn join(&mut self, other: &OrSet) {
-        let mut joined = Vec::with_capacity(self.entries.len().max(other.entries.len()));
-        let mut theirs = other.entries.iter().peekable();
-        for ours in &self.entries {
+        // Two copies mostly differ only in their latest elements.
+        let common =
+            self.entries.iter().zip(&other.entries).take_while(|(ours, theirs)| ours == theirs).count();
+        let mut joined = Vec::new();
+        let mut theirs = other.entries[common..].iter().peekable();
+        for ours in &self.entries[common..] {
             while let Some(earlier) = theirs.next_if(|entry| *entry < ours) {
                 joined.extend(Some(earlier).filter(|(_, dot)| !self.has_seen(*dot)));
             }
@@ -72,7 +75,8 @@ impl OrSet {
             }
         }
         joined.extend(theirs.filter(|(_, dot)| !self.has_seen(*dot)));
-        self.entries = joined;
+        self.entries.truncate(common);
+        self.entries.append(&mut joined);
 
         for (node, number) in &other.seen {
             let seen = self.seen.entry(*node).or_default();

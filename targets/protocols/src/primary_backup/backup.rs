@@ -83,8 +83,10 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
             if self.applied > after {
                 // Only entries that were not stable can be replaced, and only an asynchronous primary has
                 // applied such entries.
-                self.store = Store::default();
-                self.applied = 0;
+                if self.at_boot.1 > after {
+                    self.at_boot = (Store::default(), 0);
+                }
+                (self.store, self.applied) = self.at_boot.clone();
             }
         } else if after > end {
             return false;

@@ -32,6 +32,10 @@ struct Observed {
     epoch: u64,
     /// The hash of the log up to each index.
     log: Vec<u64>,
+    /// The number of records that its last boot has found.
+    records: usize,
+    /// The number of entries that it has kept since that boot.
+    unchanged: u64,
 }
 
 type CheckResult = Result<(), Box<InvariantViolation>>;
@@ -48,7 +52,15 @@ impl<const SYNC: bool> ClusterInvariants<PrimaryBackup<SYNC>> for Invariants {
         if booted {
             observed.incarnations += 1;
         }
-        let kept = if booted { 0 } else { log.kept };
+        let kept = if booted {
+            // The entries of the last boot are still there, unless records were lost that it had read.
+            let kept = if state.recovered_records < observed.records { 0 } else { observed.unchanged };
+            (observed.records, observed.unchanged) = (state.recovered_records, log.end());
+            kept.min(log.end())
+        } else {
+            observed.unchanged = observed.unchanged.min(log.kept);
+            log.kept
+        };
         observed.log.truncate(kept as usize);
         for index in observed.log.len() as u64 + 1..=log.end() {
             let Some(entry) = log.get(index) else { break };

@@ -121,6 +121,10 @@ pub struct PrimaryBackup<const SYNC: bool> {
     /// The number of log entries that have been applied.
     applied: u64,
     store: Store,
+    /// The store and the number of its entries at the boot, when all of them were stable.
+    at_boot: (Store, u64),
+    /// The number of records that the boot has found, for the invariants.
+    recovered_records: usize,
     role: RoleState,
     /// When a backup takes over.
     deadline: Time,
@@ -203,7 +207,9 @@ impl<const SYNC: bool> Protocol for PrimaryBackup<SYNC> {
             rng,
             log,
             applied,
+            at_boot: (store.clone(), applied),
             store,
+            recovered_records: journal.records().len(),
             role: RoleState::Backup { deposed: false },
             deadline: now,
             stopping: false,
