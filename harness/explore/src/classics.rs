@@ -90,8 +90,14 @@ impl ScenarioResult {
 
     /// Returns the lines that say where to look, each with its label.
     pub fn details(&self) -> Vec<String> {
-        let mistake = self.likely_mistake.iter().map(|mistake| format!("likely mistake: {mistake}"));
-        mistake.chain(self.run.iter().map(|run| format!("stored in: {}", run.display()))).collect()
+        let mut lines = Vec::new();
+        lines.extend(self.likely_mistake.iter().map(|mistake| format!("likely mistake: {mistake}")));
+        if let Some(run) = &self.run {
+            lines.push(format!("stored in: {}", run.display()));
+            let replay = command::quote_for_shell(&["replay".to_owned(), run.display().to_string()]);
+            lines.push(format!("next: `tribunal {replay}` repeats the run, and explains its result"));
+        }
+        lines
     }
 
     /// Returns the [details](ScenarioResult::details), and the command that repeats its last run.
