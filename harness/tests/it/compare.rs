@@ -136,6 +136,11 @@ fn after_the_loss_of_a_region_a_call_takes_two_round_trips_to_the_new_leader() {
     let axis = "--axis nodes=virginia+oregon+ireland,virginia+virginia+oregon";
     let cells = &compare(&format!("raft {options} {axis} -w atomic"), store.path())[0];
     assert_eq!(lasts(cells, "unavailable_ms"), [false, true]);
+    let conditions = json_file(&store.path().join("compare.json"))["conditions"].to_string();
+    assert!(
+        conditions.contains("clients in virginia") && !conditions.contains("nodes in turn"),
+        "{conditions}"
+    );
     // 64 + 130 ms if Oregon leads, and 76 + 130 ms if Ireland does.
     let latency = cells[0]["values"]["write_p50_ms"][0].as_f64().unwrap();
     assert!((194.0..206.0 * 1.1).contains(&latency), "{latency}");
@@ -446,7 +451,7 @@ fn a_cell_shows_a_short_failover_and_links_to_its_worst_run() {
         store.path(),
     )[0][0];
     assert_eq!(cell["failovers_ms"].as_array().unwrap().len(), 3, "{cell}");
-    assert!(fs::read_to_string(store.path().join("compare.html")).unwrap().contains("seen after"));
+    assert!(fs::read_to_string(store.path().join("compare.html")).unwrap().contains("writes resume within"));
 
     let served: Vec<f64> = serde_json::from_value(cell["values"]["served_percent"].clone()).unwrap();
     let worst = (0..3).min_by(|one, other| served[*one].total_cmp(&served[*other])).unwrap();

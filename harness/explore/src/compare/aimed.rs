@@ -23,9 +23,12 @@ const CLASSIC: [(&str, &[&str]); 5] = [
     ("power-loss", &["all-restart", "all-nodes-crash"]),
 ];
 
+/// The scenario in which the leader crashes before its last write has left it.
+pub const UNREPLICATED_WRITE: &str = "unreplicated-write";
+
 /// Scenarios for any system with one leader, also without quorums, each with its row and name.
 const FOR_ANY_LEADER: [(&str, &str, &str); 2] = [
-    ("leader-crash", "unreplicated-write", include_str!("scenarios/aimed/unreplicated-write.scenario")),
+    ("leader-crash", UNREPLICATED_WRITE, include_str!("scenarios/aimed/unreplicated-write.scenario")),
     ("leader-in-minority", "old-lease", include_str!("scenarios/aimed/old-lease.scenario")),
 ];
 

@@ -210,7 +210,9 @@ impl Cell {
         let source = result.test.spec.scenario.as_ref();
         let name = source.and_then(|source| source.file.file_stem()).unwrap_or_default();
         let worst = self.aimed.entry(name.to_string_lossy().into_owned()).or_insert(Verdict::Valid);
-        *worst = aimed::verdict(result).max(*worst);
+        let verdict = aimed::verdict(result);
+        *worst = verdict.max(*worst);
+        self.aimed_verdicts.push(verdict);
         self.lost_in_aimed = self.lost_in_aimed.max(damage::lost(result));
     }
 

@@ -108,6 +108,9 @@ pub struct Cell {
     /// The most acknowledged writes that one of these scenarios has lost.
     #[serde(default)]
     pub lost_in_aimed: usize,
+    /// The verdict of each run of these scenarios. `verdicts` has only the invalid ones.
+    #[serde(skip)]
+    pub aimed_verdicts: Vec<Verdict>,
     #[serde(skip)]
     pub timelines: Vec<Timeline>,
     /// The values for a baseline that [`Comparison::counts_only_ok`].
@@ -196,6 +199,12 @@ impl Cell {
         self.timelines.iter().any(|run| matches!(run.faults[..], [fault] if is_covered(fault.seconds())))
     }
 
+    /// Returns how many of its runs with load were invalid, and how many there were.
+    fn invalid_with_load(&self) -> (usize, usize) {
+        let aimed = count_invalid(&self.aimed_verdicts);
+        (count_invalid(&self.verdicts) - aimed, self.verdicts.len() - aimed)
+    }
+
     fn why_untested(&self) -> String {
         self.untested.clone().unwrap_or_else(|| "no run has a verdict".to_owned())
     }
@@ -211,6 +220,10 @@ impl Cell {
             promises.add(statement, Standing::Held(counted(self.verdicts.len(), "run", "runs")));
         }
     }
+}
+
+fn count_invalid(verdicts: &[Verdict]) -> usize {
+    verdicts.iter().filter(|verdict| **verdict == Verdict::Invalid).count()
 }
 
 impl SystemMeasurement {

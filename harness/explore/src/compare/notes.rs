@@ -20,6 +20,7 @@ pub fn conditions(
     request: &CompareOptions,
     columns: &[PreparedColumn],
     common: Option<&Environment>,
+    has_aimed_runs: bool,
 ) -> String {
     let mut nodes = distinct(columns, |file| file.nodes.to_string()) + " nodes";
     if request.axis.is_none() && columns.windows(2).any(|pair| pair[0].file.nodes != pair[1].file.nodes) {
@@ -37,12 +38,21 @@ pub fn conditions(
             |file| if file.rate > 0.0 { file.rate.to_string() } else { "unlimited".to_owned() },
         );
     let runs = counted(request.runs, "run", "runs");
+    let aimed = if has_aimed_runs { ", and as many of each scenario that aims at its fault" } else { "" };
     let mut words = format!(
-        "{nodes} on {target}; workload {workload} at {rate} operations per second; {runs} for each cell."
+        "{nodes} on {target}; workload {workload} at {rate} operations per second; {runs} for each cell{aimed}."
     );
 
-    if let Some(zones) = common.and_then(Environment::zones_in_words) {
-        words += &format!(" Zones: {zones}.");
+    // What differs between the columns stands in their headings.
+    let mut zones = common.map(Environment::zones_in_words).unwrap_or_default();
+    for prepared in columns {
+        if let Ok(Some(own)) = Environment::of(&prepared.spec) {
+            let own = own.zones_in_words();
+            zones.retain(|fact| own.contains(fact));
+        }
+    }
+    if !zones.is_empty() {
+        words += &format!(" Zones: {}.", zones.join("; "));
     }
     if columns.iter().any(PreparedColumn::has_simulated_hardware) {
         match common {
@@ -85,9 +95,16 @@ impl PreparedColumn {
     }
 }
 
-/// Returns for each column its guarantee, timeouts, lease and quorums, each if the columns differ in it.
+/// Returns for each column its size, guarantee, timeouts, lease and quorums, each if the columns differ in it.
 pub fn differences(columns: &[PreparedColumn]) -> Vec<String> {
-    let properties: [fn(&PreparedColumn) -> String; 4] = [
+    let properties: [fn(&PreparedColumn) -> String; 5] = [
+        |prepared| {
+            if prepared.column.name.contains("nodes=") {
+                String::new()
+            } else {
+                counted(prepared.file.nodes, "node", "nodes")
+            }
+        },
         |prepared| prepared.file.expect.clone().unwrap_or_default(),
         // A variant has its timeout in its name.
         |prepared| {
@@ -175,6 +192,11 @@ fn notes_on_models(columns: &[PreparedColumn], scenarios: &[Scenario]) -> Vec<St
         (
             has_system(&["sharded"]),
             "sharded is 2PC across three Raft groups, each with a replica on every node.",
+        ),
+        (
+            has_system(&["primary-backup"]) && has_system(&["primary-backup-async"]),
+            "primary-backup sends the writes that have waited in one batch, and primary-backup-async sends each at \
+             once. So the asynchronous one needs more messages.",
         ),
         (
             has_several_rates && columns.iter().any(PreparedColumn::has_simulated_hardware),

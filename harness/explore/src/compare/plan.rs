@@ -131,7 +131,6 @@ impl ComparePlan {
         let common = if is_drawn { None } else { Environment::parse(&environment).unwrap_or_default() };
         let outline = Comparison {
             options: passwords::hide(&options),
-            conditions: notes::conditions(request, &columns, common.as_ref()),
             environment,
             differences: notes::differences(&columns),
             notes,
@@ -142,6 +141,8 @@ impl ComparePlan {
         for scenario in scenarios {
             plan.add_row(scenario, &columns, request.runs)?;
         }
+        let has_aimed_runs = plan.tests.iter().flatten().any(aimed::is_aimed);
+        plan.outline.conditions = notes::conditions(request, &columns, common.as_ref(), has_aimed_runs);
         Ok(plan)
     }
 

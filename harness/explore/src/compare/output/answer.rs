@@ -5,6 +5,7 @@
 
 use super::matrix::{HEALTHY_PERCENT, MIN_LEAD, lost_under_load, recovered, row_of_costs};
 use super::table::number;
+use crate::compare::aimed::UNREPLICATED_WRITE;
 use crate::compare::measure::{Metric, Spread};
 use crate::compare::scenario::{NO_FAULT, RANDOM};
 use crate::compare::timeline::Timeline;
@@ -18,7 +19,7 @@ const COSTS: [(Metric, &str, &str); 5] = [
     (Metric::WriteP99Ms, "The 99th percentile of writes", " ms"),
     (Metric::ReadP50Ms, "The median read", " ms"),
     (Metric::MessagesPerOk, "The number of messages for an operation", ""),
-    (Metric::AbortedPercent, "The share of aborts", " %"),
+    (Metric::AbortedPercent, "The median share of aborts", " %"),
 ];
 
 /// A wait of this length has outlasted all timeouts.
@@ -161,9 +162,14 @@ impl Answer<'_> {
         for (column, name) in self.names.iter().enumerate() {
             let mut losses = Vec::new();
             for Row { name: row, cells, .. } in rows {
-                match (lost_under_load(&cells[column]), cells[column].lost_in_aimed) {
+                let cell = &cells[column];
+                let is_unreplicated = cell.aimed.get(UNREPLICATED_WRITE) == Some(&Verdict::Invalid);
+                match (lost_under_load(cell), cell.lost_in_aimed) {
                     (Some(lost), _) => losses.push(format!("{lost} in a run of {row}")),
                     (None, 0) => {}
+                    (None, lost) if is_unreplicated => losses.push(format!(
+                        "{lost} in {row} if the crash is aimed at a write that has not yet left the leader"
+                    )),
                     (None, lost) => losses.push(format!("{lost} in {row} if the fault is aimed at a write")),
                 }
             }
@@ -203,8 +209,10 @@ impl Answer<'_> {
             if longest > 0.0 && !cells().any(Cell::is_blocked_until_repair) {
                 let is_split = cells().any(|cell| most(cell, Metric::BlockedInMinorityMs) >= LONG_WAIT_MS);
                 let side = if is_split { " Only the minority of a partition must wait." } else { "" };
+                let price = if cells().any(is_unsafe) { ", but is UNSAFE" } else { "" };
+                let seconds = longest / 1e3;
                 sentences
-                    .push(format!("{name} decides without the repair, within {:.1} s.{side}", longest / 1e3));
+                    .push(format!("{name} decides without the repair, within {seconds:.1} s{price}.{side}"));
             }
         }
         sentences
@@ -218,11 +226,12 @@ impl Answer<'_> {
         let cells = row_of_costs(self.comparison).map_or(&[][..], |row| &row.cells);
         let sentence = |cells: &[Cell]| {
             let system = axis.system_of(&cells[0].measured.system);
-            let reached = cells.iter().map(|cell| most(cell, Metric::OkPerSecond)).fold(0.0, f64::max);
+            let rates = cells.iter().filter_map(|cell| cell.measured.spread(Metric::OkPerSecond));
+            let reached = rates.map(|spread| spread.median).fold(0.0, f64::max);
             let is_short = |cell: &Cell| cell.timelines.iter().any(|run| run.shortfall.is_some());
             match cells.iter().position(is_short) {
                 Some(first) => format!(
-                    "{system} serves at most {reached:.0} operations per second, and falls behind at the rate {}.",
+                    "{system} serves up to {reached:.0} operations per second, and falls behind at the rate {}.",
                     axis.values[first]
                 ),
                 None => format!("{system} keeps up with each rate."),

@@ -6,7 +6,7 @@ use super::table;
 use crate::compare::axis::Axis;
 use crate::compare::measure::{Metric, Spread};
 use crate::compare::timeline::Timeline;
-use crate::compare::{Cell, Row};
+use crate::compare::{Cell, Row, count_invalid};
 use checkers::Verdict;
 
 /// Returns a quantity of a cell, if it was measured.
@@ -36,8 +36,9 @@ const USUAL: Panel = Panel {
 
 const PANELS: [Panel; 7] = [
     Panel {
-        name: "runs that were unsafe, %",
-        solid: unsafe_percent,
+        name: "unsafe runs, % (solid: under load, dashed: aimed at the fault)",
+        solid: |cell| percent(cell.invalid_with_load()),
+        dashed: |cell| percent((count_invalid(&cell.aimed_verdicts), cell.aimed_verdicts.len())),
         needs_service: false,
         is_of_failures: true,
         ..USUAL
@@ -57,6 +58,12 @@ const PANELS: [Panel; 7] = [
         ..USUAL
     },
     Panel {
+        name: "aborted operations, %",
+        solid: |cell| median(cell, Metric::AbortedPercent),
+        is_of_failures: true,
+        ..USUAL
+    },
+    Panel {
         name: "latency of reads, ms (solid: median, dashed: 99th percentile)",
         solid: |cell| median(cell, Metric::ReadP50Ms),
         dashed: |cell| median(cell, Metric::ReadP99Ms),
@@ -67,12 +74,6 @@ const PANELS: [Panel; 7] = [
         name: THROUGHPUT,
         solid: |cell| median(cell, Metric::OkPerSecond),
         needs_service: false,
-        ..USUAL
-    },
-    Panel {
-        name: "aborted operations, %",
-        solid: |cell| median(cell, Metric::AbortedPercent),
-        is_of_failures: true,
         ..USUAL
     },
     Panel {
@@ -88,9 +89,8 @@ fn median(cell: &Cell, metric: Metric) -> Option<f64> {
     Some(cell.measured.spread(metric)?.median)
 }
 
-fn unsafe_percent(cell: &Cell) -> Option<f64> {
-    let invalid = cell.verdicts.iter().filter(|verdict| **verdict == Verdict::Invalid).count();
-    if cell.verdicts.is_empty() { None } else { Some(100.0 * invalid as f64 / cell.verdicts.len() as f64) }
+fn percent((some, all): (usize, usize)) -> Option<f64> {
+    if all == 0 { None } else { Some(100.0 * some as f64 / all as f64) }
 }
 
 /// Returns the table of a scenario for a terminal, with a line for each system and value. `differences` has
@@ -122,7 +122,8 @@ pub fn text(row: &Row, differences: &[String]) -> String {
 /// Plots each quantity that a scenario has measured.
 pub fn plots(row: &Row, axis: &Axis) -> Vec<String> {
     let is_shown = |panel: &&Panel| {
-        let mut values = row.cells.iter().filter_map(panel.solid);
+        let mut values =
+            row.cells.iter().flat_map(|cell| [(panel.solid)(cell), (panel.dashed)(cell)]).flatten();
         values.any(|value| value > 0.0 || !panel.is_of_failures)
     };
     PANELS.iter().filter(is_shown).map(|panel| panel.draw(row, axis)).collect()

@@ -51,17 +51,17 @@ impl Summary {
             return Summary::of_safety("untested", "not tested".to_owned(), Vec::new());
         };
         if worst == Verdict::Invalid {
-            let invalid = cell.verdicts.iter().filter(|verdict| **verdict == worst).count();
+            let (invalid, runs) = cell.invalid_with_load();
             let aimed = cell.aimed.iter().find(|(_, verdict)| **verdict == worst);
             let lost = lost_under_load(cell);
             let mut details = vec![match aimed {
-                Some((name, _)) if lost.is_none() => format!("in the aimed scenario {name}"),
-                _ => format!("in {invalid} of {} runs", cell.verdicts.len()),
+                Some((name, _)) if invalid == 0 => format!("in the aimed scenario {name}"),
+                _ => format!("in {invalid} of {runs} runs"),
             }];
             match (lost, cell.lost_in_aimed) {
                 (Some(lost), _) => details.push(format!("lost writes: {lost}")),
                 (None, 0) => {}
-                (None, lost) => details.push(format!("lost writes: {lost} there, none seen under load")),
+                (None, lost) => details.push(format!("lost writes: {lost} if aimed, none seen under load")),
             }
             return Summary::of_safety("unsafe", format!("UNSAFE{mark}"), details);
         }
@@ -82,12 +82,17 @@ impl Summary {
         let served = succeeded + aborted.most;
         let is_contended = aborted.most > 0.0 && served >= HEALTHY_PERCENT;
         let recovered = recovered(cell).filter(|_| served < HEALTHY_PERCENT);
+        // A longer failover shows as the time in which the system was down.
+        let has_short_failover = down.most == 0.0 && !cell.failovers_ms.is_empty();
+        let resumed = Spread::of(&cell.recoveries_ms).filter(|_| has_short_failover);
         let availability = if down.most > 0.0 && !is_contended {
             format!("down {}", seconds(down))
         } else if recovered.is_some() {
             "partly up at first".to_owned()
         } else if served < HEALTHY_PERCENT {
             "partly up".to_owned()
+        } else if resumed.is_some() {
+            "fails over".to_owned()
         } else {
             "up".to_owned()
         };
@@ -138,15 +143,12 @@ impl Summary {
         } else if has_faults && blocked.most > 0.0 && blocked.most < BLOCKED_MS {
             details.push("no run blocked".to_owned());
         }
-        // A longer failover shows as the time in which the system was down.
-        if down.most == 0.0
-            && let Some(failover) = Spread::of(&cell.failovers_ms)
-        {
-            details.push(format!("new leader seen after {:.0} ms", failover.median));
+        if let Some(resumed) = resumed {
+            details.push(format!("writes resume within {:.0} ms", resumed.most));
         }
         Summary {
             grade,
-            safety: format!("{}{mark}", if worst == Verdict::Valid { "safe" } else { "undecided" }),
+            safety: format!("{}{mark}", if worst == Verdict::Valid { "safe" } else { "safety not tested" }),
             availability,
             details,
         }
@@ -207,7 +209,7 @@ pub fn legend(comparison: &Comparison) -> String {
         text += " Blocked: the longest time that a transaction held locks without a decision, if over 1 s.";
     }
     if comparison.cells().any(|cell| cell.verdicts.contains(&Verdict::Unknown)) {
-        text += " Undecided: a run had no anomaly, but too little evidence.";
+        text += " Safety not tested: a run had no anomaly, but too little evidence.";
     }
     if comparison.cells().any(|cell| cell.timelines.iter().any(|run| run.shortfall.is_some())) {
         text += " Only … ops/s sent: all clients waited for answers, so lower --rate or raise --concurrency.";
@@ -320,6 +322,28 @@ mod tests {
             cell.measured.values.insert(Metric::ServedPercent, served.to_vec());
             let summary = Summary::of(&cell);
             assert_eq!((summary.grade, summary.line().as_str()), (grade, line));
+        }
+    }
+
+    #[test]
+    fn a_failover_that_is_too_short_to_count_as_down_is_not_called_up() {
+        let timeline = Timeline::of(&history::History::new(), &[], None, 0.0);
+        let mut cell = Cell { verdicts: vec![Verdict::Valid], timelines: vec![timeline], ..Cell::default() };
+        cell.measured.values.insert(Metric::ServedPercent, vec![99.0]);
+        (cell.failovers_ms, cell.recoveries_ms) = (vec![731.0], vec![180.0, 240.0]);
+        assert_eq!(Summary::of(&cell).line(), "safe, fails over, 99 % ok, writes resume within 240 ms");
+    }
+
+    #[test]
+    fn aimed_runs_are_not_counted_among_those_with_load() {
+        let mut cell = Cell { aimed_verdicts: vec![Verdict::Invalid; 3], ..Cell::default() };
+        cell.aimed.insert("old-lease".to_owned(), Verdict::Invalid);
+        for (with_load, line) in [
+            (Verdict::Valid, "UNSAFE, in the aimed scenario old-lease"),
+            (Verdict::Invalid, "UNSAFE, in 1 of 2 runs"),
+        ] {
+            cell.verdicts = [&[Verdict::Valid, with_load], &cell.aimed_verdicts[..]].concat();
+            assert_eq!(Summary::of(&cell).line(), line);
         }
     }
 

@@ -31,9 +31,10 @@ pub fn html(comparison: &Comparison, promised: &Promises, csv: &str) -> String {
     let mut plots_by_axis = Vec::new();
     if let Some(given) = &comparison.axis {
         for row in &comparison.scenarios {
-            // The first plot of a row is the one that shows its answer.
+            // The first plot of a row is the one that shows its answer. A single row has room for two.
+            let leading = if comparison.scenarios.len() == 1 { 2 } else { 1 };
             let mut plots = axis::plots(row, given).into_iter().map(Value::from_safe_string);
-            leading_plots.extend(plots.next());
+            leading_plots.extend(plots.by_ref().take(leading));
             plots_by_axis.extend(plots);
         }
     }

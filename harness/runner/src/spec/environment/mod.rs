@@ -170,9 +170,9 @@ impl Environment {
         words
     }
 
-    /// Describes the zones; `None` if there is only one.
-    pub fn zones_in_words(&self) -> Option<String> {
-        let layout = self.layout.as_ref()?;
+    /// Describes the zones in a few facts; none if there is only one zone.
+    pub fn zones_in_words(&self) -> Vec<String> {
+        let Some(layout) = &self.layout else { return Vec::new() };
         let names =
             |zones: &[usize]| zones.iter().map(|zone| &*layout.names[*zone]).collect::<Vec<_>>().join(", ");
         let mut round_trips = Vec::new();
@@ -180,16 +180,16 @@ impl Environment {
             round_trips.push(format!("{}–{} {time:?}", layout.names[*one], layout.names[*other]));
         }
 
-        let mut words =
-            format!("round trips {}; nodes in turn in {}", round_trips.join(", "), names(&layout.nodes));
-        match layout.clients[..] {
-            [] => words += "; clients beside each node",
-            _ => words += &format!("; clients in {}", names(&layout.clients)),
-        }
-        if let Some(leader) = layout.leader {
-            words += &format!("; first leader in {}", layout.names[leader]);
-        }
-        Some(words)
+        let mut facts = vec![
+            format!("round trips {}", round_trips.join(", ")),
+            format!("nodes in turn in {}", names(&layout.nodes)),
+            match layout.clients[..] {
+                [] => "clients beside each node".to_owned(),
+                _ => format!("clients in {}", names(&layout.clients)),
+            },
+        ];
+        facts.extend(layout.leader.map(|leader| format!("first leader in {}", layout.names[leader])));
+        facts
     }
 }
 

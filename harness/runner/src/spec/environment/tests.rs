@@ -105,7 +105,7 @@ fn any_items_give_an_error_or_an_environment_that_can_be_used() {
         let text: String = (0..rng.below(7)).map(|_| *rng.pick(&pieces).unwrap()).collect();
         let Ok(Some(environment)) = Environment::parse(&text) else { continue };
         assert_eq!(
-            environment.zones_in_words().is_none(),
+            environment.zones_in_words().is_empty(),
             environment.zones_with_nodes(1).is_empty(),
             "{text}"
         );
