@@ -124,7 +124,8 @@ impl Outcome {
 
         let path = run.run_directory.path.clone();
         text += &format!("; see {}", path.join(results::PAGE).display());
-        let failed = Some((path, results::explanations(anomalies)));
+        let explanations = scenario::Names::of(&path, &run.file).apply(|| results::explanations(anomalies));
+        let failed = Some((path, explanations));
         Outcome { failed, ..Outcome::new(Standing::Violated(text)) }
     }
 

@@ -67,6 +67,13 @@ fn nodes_that_are_stopped_together_have_their_own_restarts() {
 }
 
 #[test]
+fn junit_has_the_names_of_the_scenario() {
+    let (project, _) = failed_project();
+    let junit = project.read("store/test.xml");
+    assert!(junit.contains("stale read on x\n") && !junit.contains("k0"), "{junit}");
+}
+
+#[test]
 #[ignore = "real: needs Chromium"]
 fn the_page_marks_the_steps_and_can_be_copied_as_markdown() {
     let (project, _) = failed_project();

@@ -39,8 +39,8 @@ pub fn write(
     history: &History,
 ) -> Result<(), HarnessError> {
     let verdict = run.write_json("verdict.json", analysis);
-    let suites = junit::document(&[suite_of_promises(&suite_name(test), analysis)]);
-    let junit = run.write(JUNIT, suites.as_bytes());
+    let suite = Names::of(&run.path, test).apply(|| suite_of_promises(&suite_name(test), analysis));
+    let junit = run.write(JUNIT, junit::document(&[suite]).as_bytes());
     verdict.and(junit).and(write_page(run, test, analysis, history))
 }
 
@@ -66,7 +66,7 @@ pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &Harn
     let name = suite_name(&test);
     let mut suites = Vec::new();
     if let Some(analysis) = analysis {
-        suites.push(suite_of_promises(&name, analysis));
+        suites.push(Names::of(&run.path, &test).apply(|| suite_of_promises(&name, analysis)));
     }
     suites.push(suite_of_error(&name, error));
 
