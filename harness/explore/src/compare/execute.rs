@@ -209,10 +209,11 @@ impl Cell {
     fn add_aimed(&mut self, result: &RunResult) {
         let source = result.test.spec.scenario.as_ref();
         let name = source.and_then(|source| source.file.file_stem()).unwrap_or_default();
-        let worst = self.aimed.entry(name.to_string_lossy().into_owned()).or_insert(Verdict::Valid);
+        let name = name.to_string_lossy().into_owned();
+        let worst = self.aimed.entry(name.clone()).or_insert(Verdict::Valid);
         let verdict = aimed::verdict(result);
         *worst = verdict.max(*worst);
-        self.aimed_verdicts.push(verdict);
+        self.aimed_verdicts.entry(name).or_default().push(verdict);
         self.lost_in_aimed = self.lost_in_aimed.max(damage::lost(result));
     }
 

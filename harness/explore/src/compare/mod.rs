@@ -110,7 +110,7 @@ pub struct Cell {
     pub lost_in_aimed: usize,
     /// The verdict of each run of these scenarios. `verdicts` has only the invalid ones.
     #[serde(skip)]
-    pub aimed_verdicts: Vec<Verdict>,
+    pub aimed_verdicts: BTreeMap<String, Vec<Verdict>>,
     #[serde(skip)]
     pub timelines: Vec<Timeline>,
     /// The values for a baseline that [`Comparison::counts_only_ok`].
@@ -201,7 +201,7 @@ impl Cell {
 
     /// Returns how many of its runs with load were invalid, and how many there were.
     fn invalid_with_load(&self) -> (usize, usize) {
-        let aimed = count_invalid(&self.aimed_verdicts);
+        let aimed: usize = self.aimed_verdicts.values().map(|runs| count_invalid(runs)).sum();
         (count_invalid(&self.verdicts) - aimed, self.verdicts.len() - aimed)
     }
 

@@ -198,6 +198,11 @@ impl Timeline {
         served.into_iter().chain([(Metric::UnavailableMs, unavailable)]).collect()
     }
 
+    /// Returns how many operations have succeeded.
+    pub fn successes(&self) -> f64 {
+        self.throughput.iter().sum::<f64>() * self.interval
+    }
+
     /// Returns whether one outage covers most of the only fault, and lasts until its repair.
     pub fn is_down_until_repair(&self) -> bool {
         let [fault] = self.faults[..] else { return false };

@@ -25,6 +25,9 @@ const COSTS: [(Metric, &str, &str); 5] = [
 /// A wait of this length has outlasted all timeouts.
 const LONG_WAIT_MS: f64 = 5000.0;
 
+/// In a run with fewer operations, the 99th percentile is that of one or two of them.
+const OPERATIONS_FOR_TAIL: f64 = 500.0;
+
 /// The most rows whose failovers get a sentence each.
 const MAX_FAILOVERS: usize = 3;
 const MAX_NAMED_ROWS: usize = 4;
@@ -266,7 +269,30 @@ impl Answer<'_> {
         }
         // A large matrix has its own table of costs.
         let shown = if self.comparison.scenarios.len() > MAX_FAILOVERS { &COSTS[..1] } else { &COSTS[..] };
-        shown.iter().filter_map(|(metric, subject, unit)| self.ranking(row, *metric, subject, unit)).collect()
+        let mut runs = row.cells.iter().flat_map(|cell| &cell.timelines);
+        let has_tail = runs.all(|run| run.successes() >= OPERATIONS_FOR_TAIL);
+        let mut sentences = Vec::new();
+        for (metric, subject, unit) in shown {
+            if has_tail || *metric != Metric::WriteP99Ms {
+                sentences.extend(self.ranking(row, *metric, subject, unit));
+            }
+        }
+        sentences.extend(self.guarantees(row));
+        sentences
+    }
+
+    /// Says what each column guarantees for its costs, if they differ in that.
+    fn guarantees(&self, row: &Row) -> Option<String> {
+        let mut by_level: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        for (column, cell) in row.cells.iter().enumerate() {
+            let (_, level) = cell.measured.level.split_once(": ")?;
+            by_level.entry(level).or_default().push(column);
+        }
+        let levels: Vec<String> = by_level
+            .iter()
+            .map(|(level, columns)| format!("{level} with {}", self.listed(columns)))
+            .collect();
+        (levels.len() > 1).then(|| format!("The costs buy different guarantees: {}.", levels.join("; ")))
     }
 
     /// Says which columns have the lowest and the highest value of a metric. Only those count that stay safe

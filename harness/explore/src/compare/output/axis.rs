@@ -38,7 +38,7 @@ const PANELS: [Panel; 7] = [
     Panel {
         name: "unsafe runs, % (solid: under load, dashed: aimed at the fault)",
         solid: |cell| percent(cell.invalid_with_load()),
-        dashed: |cell| percent((count_invalid(&cell.aimed_verdicts), cell.aimed_verdicts.len())),
+        dashed: unsafe_percent_if_aimed,
         needs_service: false,
         is_of_failures: true,
         ..USUAL
@@ -87,6 +87,12 @@ const THROUGHPUT: &str = "successful operations per second";
 
 fn median(cell: &Cell, metric: Metric) -> Option<f64> {
     Some(cell.measured.spread(metric)?.median)
+}
+
+/// Returns the share of unsafe runs in the aimed scenario that has the most.
+fn unsafe_percent_if_aimed(cell: &Cell) -> Option<f64> {
+    let shares = cell.aimed_verdicts.values().filter_map(|runs| percent((count_invalid(runs), runs.len())));
+    shares.reduce(f64::max)
 }
 
 fn percent((some, all): (usize, usize)) -> Option<f64> {

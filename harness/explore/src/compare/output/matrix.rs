@@ -194,6 +194,8 @@ pub fn lost_under_load(cell: &Cell) -> Option<String> {
 fn seconds(Spread { least, median, most }: Spread) -> String {
     if most - least <= (AGREEING_SHARE * median).max(AGREEING_MS) {
         format!("{:.1} s", median / 1e3)
+    } else if least == 0.0 {
+        format!("at most {:.1} s", most / 1e3)
     } else {
         format!("{:.1}–{:.1} s", least / 1e3, most / 1e3)
     }
@@ -336,13 +338,14 @@ mod tests {
 
     #[test]
     fn aimed_runs_are_not_counted_among_those_with_load() {
-        let mut cell = Cell { aimed_verdicts: vec![Verdict::Invalid; 3], ..Cell::default() };
+        let mut cell = Cell::default();
+        cell.aimed_verdicts.insert("old-lease".to_owned(), vec![Verdict::Invalid; 3]);
         cell.aimed.insert("old-lease".to_owned(), Verdict::Invalid);
         for (with_load, line) in [
             (Verdict::Valid, "UNSAFE, in the aimed scenario old-lease"),
             (Verdict::Invalid, "UNSAFE, in 1 of 2 runs"),
         ] {
-            cell.verdicts = [&[Verdict::Valid, with_load], &cell.aimed_verdicts[..]].concat();
+            cell.verdicts = [&[Verdict::Valid, with_load], &cell.aimed_verdicts["old-lease"][..]].concat();
             assert_eq!(Summary::of(&cell).line(), line);
         }
     }
