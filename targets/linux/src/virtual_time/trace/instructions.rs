@@ -15,7 +15,7 @@
 //!
 //! To find the instructions, the code is scanned for their opcodes. The bytes around each match are then
 //! disassembled, to rule out matches within other instructions or in data.
-#![expect(unsafe_code, reason = "memchr(3), cpuid")]
+#![expect(unsafe_code, reason = "cpuid")]
 
 use super::tracee::{Mapping, Registers, Tracee};
 use crate::elf;
@@ -98,24 +98,13 @@ fn search_file(file: &File, length: u64) -> Vec<Patch> {
 /// Returns the patches for a range of some code.
 fn search(code: &[u8], range: Range<usize>) -> Vec<Patch> {
     let mut patches = Vec::new();
-    // These are the second opcode bytes of `rdrand` and `rdseed` (`0f c7`), and of `cpuid` (`0f a2`).
-    for opcode in [0xc7, 0xa2] {
-        let mut position = range.start.max(1);
-        let end = range.end.min(code.len());
-        while position < end {
-            // SAFETY: the range is within the slice. The C library is quick in builds that are not optimised,
-            // too.
-            let found = unsafe { libc::memchr(code.as_ptr().add(position).cast(), opcode, end - position) };
-            if found.is_null() {
-                break;
-            }
-            position = found as usize - code.as_ptr() as usize;
-            if code[position - 1] == 0x0f
-                && let Some(patch) = patch_at(code, position)
-            {
-                patches.push(patch);
-            }
-            position += 1;
+    // An opcode belongs to the range that has its second byte.
+    let begin = range.start.saturating_sub(1);
+    let searched = &code[begin..range.end.min(code.len())];
+    // These are the opcodes of `rdrand` and `rdseed`, and of `cpuid`.
+    for opcode in [[0x0f, 0xc7], [0x0f, 0xa2]] {
+        for offset in memchr::memmem::find_iter(searched, &opcode) {
+            patches.extend(patch_at(code, begin + offset + 1));
         }
     }
     patches
