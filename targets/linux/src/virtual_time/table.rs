@@ -385,7 +385,7 @@ pub static ROWS: [Row; 512] = rows! {
     215 epoll_wait_old: NONE,
     216 remap_file_pages: ABSENT,
     217 getdents64: handled!(listings::getdents64).affects(&[Descriptor(List)]),
-    218 set_tid_address: PROCESS,
+    218 set_tid_address: handled!(processes::set_tid_address).traceless(),
     219 restart_syscall: SIGNALS,
     220 semtimedop: handled!(ipc::semtimedop),
     221 fadvise64: LOOKUP,

@@ -206,6 +206,27 @@ def a_child_that_has_ended_is_a_zombie():
     print(exit_code(child), attempt(path.read_text))
 
 
+JOIN_FIRST = """
+import ctypes, os, threading, time
+library = ctypes.CDLL(None)
+first = ctypes.c_ulong(threading.get_ident())
+def join():
+    time.sleep({delay})
+    os._exit(7 + library.pthread_join(first, None))
+threading.Thread(target=join).start()
+time.sleep(0.1)
+library.syscall(60, 0)
+"""
+
+
+@program
+def the_first_thread_can_be_joined_after_a_fork_and_after_an_exec():
+    for delay in [0, 0.2]:
+        script = JOIN_FIRST.format(delay=delay)
+        print(exit_code(forked(exec, script, {})))
+        print(subprocess.run(["/usr/bin/python3", "-Sc", script], check=False).returncode)
+
+
 @program
 def the_kernel_makes_identifiers():
     for name in ["uuid", "boot_id"]:

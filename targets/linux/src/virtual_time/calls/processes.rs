@@ -19,6 +19,12 @@ pub fn execute(call: &mut Call<'_>) -> Outcome {
     Ok(Step::Execute)
 }
 
+/// Notes the word on which `pthread_join` waits for the first thread of a process.
+pub fn set_tid_address(call: &mut Call<'_>, address: u64) -> Outcome {
+    call.thread.cleared_at_exit = address;
+    Ok(Step::Execute)
+}
+
 pub fn wait4(call: &mut Call<'_>, child: u64, status: u64, options: i32, usage: u64) -> Outcome {
     if options & libc::WNOHANG != 0 && usage == 0 {
         return Ok(Step::Execute);

@@ -26,6 +26,12 @@ impl Scheduler {
             // A chain of processes that start each other must let time pass, too.
             thread.stops = parent.stops;
             thread.credentials = parent.credentials.clone();
+            // The C library forks like this.
+            let call = SystemCall::of(parent.tracee);
+            let [flags, _, _, word, ..] = call.arguments();
+            if call.number() == libc::SYS_clone && flags & libc::CLONE_CHILD_CLEARTID as u64 != 0 {
+                thread.cleared_at_exit = word;
+            }
         }
         self.threads.push(Box::new(thread));
         if leader != tracee.0 {
@@ -80,6 +86,7 @@ impl Scheduler {
         let process = self.process(leader);
         thread.tracee = leader;
         thread.id = process.id;
+        thread.cleared_at_exit = 0;
         process.program = None;
         match vdso::install(leader, &process.handle, &mut process.rng) {
             Ok(page) => process.clocks = Some(Rc::new(page)),
@@ -126,10 +133,13 @@ impl Scheduler {
             return self.end_process(thread.leader, Some(thread.tracee), status);
         }
 
-        // The end of the first thread is reported only with that of the last, so it stays where it is.
         if thread.tracee != thread.leader {
             thread.tracee.resume(0);
             thread.tracee.reap();
+        } else if thread.cleared_at_exit != 0 {
+            // The first thread stays where it is, because the descriptors of its process are reached through
+            // it. So the kernel does not clear its word for `pthread_join`.
+            thread.tracee.write(thread.cleared_at_exit, &[0; 4]);
         }
         self.notice_futexes();
     }

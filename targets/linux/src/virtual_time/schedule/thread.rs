@@ -43,6 +43,8 @@ pub struct Thread {
     pub leader: Tracee,
     /// Its id inside the sandbox.
     pub id: i32,
+    /// The address of the word that is cleared when the first thread of a process exits; 0 if there is none.
+    pub cleared_at_exit: u64,
     pub is_ready: bool,
     pub priority: u64,
     /// Whether a pause fault keeps the thread from making its system call.
@@ -181,6 +183,7 @@ impl Thread {
             tracee,
             leader,
             id,
+            cleared_at_exit: 0,
             is_ready: true,
             priority,
             is_paused: false,
