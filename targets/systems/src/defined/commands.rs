@@ -87,6 +87,7 @@ impl Commands for DefinedSystem {
             node: config.node,
             address,
             variables: Arc::new(variables),
+            all_nodes: self.definition.reachable_nodes(config).into(),
             directory,
         };
         Box::pin(verbatim::send(self.definition.client.clone(), node, request.content, answer))

@@ -21,7 +21,7 @@ use crate::own_faults::{FaultState, OwnFault};
 use crate::reference::read_ready_file;
 use crate::status::{Probes, Reading};
 use crate::supervisor::{ASSERTIONS_VARIABLE, MembersSpec, NodeSpec, Probe, RESTORES, SupervisorStatus};
-use crate::variables::Variables;
+use crate::variables::{NodeVariables, Variables};
 use cluster::{
     Addresses, BoxFuture, ClockTimes, Commands, Connecting, Framing, HarnessError, MembershipInterface,
     NodeCommand, NodeConfig, NodeStatus, OwnRestart, OwnStep, System,
@@ -107,6 +107,7 @@ struct StartedNode {
     /// The key of the orders to its supervisor, if that takes any.
     key: Option<Key>,
     variables: Arc<Variables>,
+    all_nodes: Arc<[NodeVariables]>,
     /// The directory on this machine for files that belong to the node.
     directory: PathBuf,
 }
@@ -212,10 +213,11 @@ impl DefinedSystem {
 
     fn endpoint(&self, node: NodeId, address: SocketAddr) -> Option<ClientEndpoint> {
         let nodes = self.nodes.lock();
-        let StartedNode { variables, directory, .. } = nodes.get(&node)?;
+        let StartedNode { variables, all_nodes, directory, .. } = nodes.get(&node)?;
+        let all_nodes = Arc::clone(all_nodes);
         let variables = Arc::clone(variables);
         let directory = directory.clone();
-        Some(ClientEndpoint { process: None, node, address, variables, directory })
+        Some(ClientEndpoint { process: None, node, address, variables, all_nodes, directory })
     }
 }
 
@@ -306,8 +308,12 @@ impl System for DefinedSystem {
 
         let mut nodes = self.nodes.lock();
         let key = if self.takes_orders { Key::draw().ok() } else { None };
-        let started =
-            StartedNode { key, variables: Arc::new(variables.clone()), directory: variables.dir.clone() };
+        let started = StartedNode {
+            key,
+            variables: Arc::new(variables.clone()),
+            all_nodes: self.definition.reachable_nodes(config).into(),
+            directory: variables.dir.clone(),
+        };
         nodes.insert(config.node, started);
 
         let may_lead = self.definition.application.may_lead(config.node);

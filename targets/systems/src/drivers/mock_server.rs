@@ -109,6 +109,9 @@ pub async fn wait_until_unusable(client: &dyn Client) {
 /// this address.
 pub fn endpoint(address: SocketAddr) -> ClientEndpoint {
     let nodes = vec![NodeVariables::at(1, address.ip()), NodeVariables::at(2, [127, 0, 0, 2])];
+    // A third node joins later.
+    let all_nodes = [&nodes[..], &[NodeVariables::at(3, [127, 0, 0, 3])]].concat().into();
     let variables = Arc::new(Variables::of_first(nodes));
-    ClientEndpoint { process: Some(PROCESS), node: NodeId(1), address, variables, directory: "dir".into() }
+    let directory = "dir".into();
+    ClientEndpoint { process: Some(PROCESS), node: NodeId(1), address, variables, all_nodes, directory }
 }

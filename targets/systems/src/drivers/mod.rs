@@ -32,7 +32,7 @@ pub use http::escaping::ENCODED_IN_URLS;
 use crate::application::Application;
 use crate::definition::Definition;
 use crate::definition::sections::ClientDefinition;
-use crate::variables::Variables;
+use crate::variables::{NodeVariables, Variables};
 use cluster::{BoxFuture, Connecting};
 use history::wording::shortened;
 use history::{CallKind, FailReason, NodeId, Outcome, ProcessId, UnknownReason};
@@ -86,6 +86,9 @@ pub struct ClientEndpoint {
     pub address: SocketAddr,
     /// The values of the definition's variables for this node.
     pub variables: Arc<Variables>,
+    /// All nodes that an answer may name. Unlike the members in `variables`, they include those that join
+    /// after this node has started.
+    pub all_nodes: Arc<[NodeVariables]>,
     /// The directory on this machine for files that belong to the node, such as the log of client programs.
     pub directory: PathBuf,
 }
@@ -94,7 +97,7 @@ impl ClientEndpoint {
     /// Returns the node with this IP address; `None` if there is none. Some systems report the leader by its
     /// address.
     pub fn node_at(&self, ip: IpAddr) -> Option<NodeId> {
-        self.variables.nodes.iter().find(|node| node.ip == ip).map(|node| NodeId(node.id))
+        self.all_nodes.iter().find(|node| node.ip == ip).map(|node| NodeId(node.id))
     }
 }
 

@@ -358,7 +358,7 @@ impl Connection {
     }
 
     fn reporter(&self) -> Reporter<'_> {
-        Reporter { node: self.endpoint.node, nodes: &self.endpoint.variables.nodes }
+        Reporter { node: self.endpoint.node, nodes: &self.endpoint.all_nodes }
     }
 
     /// Sends the request that a call contains. No redirect is followed, since it could lead to an endpoint
@@ -471,7 +471,7 @@ impl Connection {
             None => Some(self.endpoint.node),
             Some(host) if host == self.endpoint.address.ip().to_string() => Some(self.endpoint.node),
             Some(host) => {
-                let mut nodes = self.endpoint.variables.nodes.iter();
+                let mut nodes = self.endpoint.all_nodes.iter();
                 nodes
                     .find(|node| node.name == host || node.ip.to_string() == host)
                     .map(|node| NodeId(node.id))
@@ -619,6 +619,7 @@ mod tests {
         for (status, location, expected) in [
             (308, "/k/", "ok"),
             (307, "http://127.0.0.2:7000/k", "fail: not the leader, try n2"),
+            (307, "http://127.0.0.3:7000/k", "fail: not the leader, try n3"),
             (302, "http://n2:7000/k", "fail: not the leader, try n2"),
             (307, "https://n2/k", "fail: status 307: https://n2 is not a node that serves http"),
             (301, "http://other.invalid/k", "fail: status 301: http://other.invalid is not a node"),

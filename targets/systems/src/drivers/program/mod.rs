@@ -133,7 +133,7 @@ impl Client for Connection {
                     Err(error) => return failed(error),
                 },
             };
-            program.execute(call_id, call, &endpoint.variables).await
+            program.execute(call_id, call, endpoint).await
         })
     }
 

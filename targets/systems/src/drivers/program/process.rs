@@ -9,7 +9,7 @@ use crate::drivers::{ClientEndpoint, RunFacts, excerpt, failed, unknown};
 use crate::json_lines;
 use crate::node_state::Reporter;
 use crate::variables::Variables;
-use history::{Call, CallId, FailReason, NodeId, Outcome};
+use history::{Call, CallId, FailReason, Outcome};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -140,20 +140,20 @@ impl Program {
         if self.has_locked { State::Spent } else { self.state }
     }
 
-    /// Lets the program execute a call on the node with these variables.
-    pub async fn execute(&mut self, call_id: CallId, call: &Call, node: &Arc<Variables>) -> Outcome {
+    /// Lets the program execute a call on a node.
+    pub async fn execute(&mut self, call_id: CallId, call: &Call, endpoint: &ClientEndpoint) -> Outcome {
         let numbers = if self.gets_numbers { Some(call_id) } else { None };
         let Some(request) = json_lines::request(self.id + 1, call, numbers) else {
             return Outcome::Fail(FailReason::Unserved);
         };
         self.id += 1;
         self.has_locked |= matches!(call, Call::Acquire { .. });
-        let reporter = Reporter { node: NodeId(node.node.id), nodes: &node.nodes };
+        let reporter = Reporter { node: endpoint.node, nodes: &endpoint.all_nodes };
         let outcome = match self.exchange(&request).await {
             Ok(line) => match json_lines::outcome(self.id, call, &line, reporter) {
                 // No other node can report the state of this one.
                 refused @ Outcome::Fail(_) if !call.reads_node_state() => {
-                    json_lines::redirect(&line, &node.nodes).unwrap_or(refused)
+                    json_lines::redirect(&line, &endpoint.all_nodes).unwrap_or(refused)
                 }
                 other => other,
             },
@@ -161,7 +161,7 @@ impl Program {
             Err(error) => unknown(error),
         };
         if outcome.is_ok() {
-            self.node = Arc::clone(node);
+            self.node = Arc::clone(&endpoint.variables);
         }
         if outcome.is_unknown() {
             self.unknown_since.get_or_insert_with(Instant::now);
@@ -170,7 +170,7 @@ impl Program {
         }
         // Replace a program that has had no success since the node restarted, or only unknown outcomes for
         // long: its connection may be broken for good.
-        if !Arc::ptr_eq(&self.node, node)
+        if !Arc::ptr_eq(&self.node, &endpoint.variables)
             || self.unknown_since.is_some_and(|since| since.elapsed() > MAX_UNKNOWN_TIME)
         {
             self.state = State::Spent;
