@@ -129,7 +129,7 @@ impl<'r> Inquiry<'r> {
             Stall::Unfinished(..) => {
                 self.cluster.primaries().into_iter().chain(self.nodes.clone()).take(1).collect()
             }
-            Stall::Unshown(_) => Vec::new(),
+            Stall::Violated(_) | Stall::Unshown(_) => Vec::new(),
         };
         let calm = self.cluster.now().since(self.watch.monitor.calm_since());
         Finding { stall, nodes, calm, doubt, exit: self.exit.clone(), rest: None }
@@ -183,6 +183,7 @@ impl<'r> Inquiry<'r> {
     /// Returns why a stall may be no bug of the system.
     fn doubt(&mut self, stall: &Stall) -> Option<String> {
         match stall {
+            Stall::Violated(_) => return None,
             Stall::Failing(suspect) if !suspect.must_work => {
                 return Some(
                     "none of them has ever succeeded, so the client may not match the system".to_owned(),
@@ -453,9 +454,7 @@ impl<'r> Inquiry<'r> {
                     self.change = Some(result);
                 }
                 Some(ClusterEvent::Violated(violation)) => {
-                    let why =
-                        format!("{} was violated after the history: {}", violation.property, violation.story);
-                    return Err(Halt::Aborted(why));
+                    return Err(Stall::Violated(violation).into());
                 }
                 _ => {}
             }

@@ -190,6 +190,8 @@ enum Stall {
     Retrying(NodeId, Vec<String>),
     /// The change of members does not complete, for this reason.
     Unfinished(Box<history::Fault>, String),
+    /// The nodes have violated an invariant during the inquiry.
+    Violated(history::InvariantViolation),
     /// The inquiry has shown neither a stall nor that the system works, for this reason.
     Unshown(String),
 }

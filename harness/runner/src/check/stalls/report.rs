@@ -35,7 +35,8 @@ impl Finding {
         let unpromised = beyond_promise
             .map(|fault| format!("the system has not promised to recover from \"{fault:.60}\""));
         if let Some(doubt) = unpromised.as_ref().or(self.doubt.as_ref()) {
-            let evidence = run.map(|run| self.evidence(run, self.nodes[0])).unwrap_or_default();
+            let evidence = run.zip(self.nodes.first()).map(|(run, node)| self.evidence(run, *node));
+            let evidence = evidence.unwrap_or_default();
             let evidence = evidence.replace("\n    ", " ").replace('\n', ". ");
             return Report::unknown(NAME, format!("{what}; but {doubt}{evidence}"));
         }
@@ -63,6 +64,7 @@ impl Finding {
             Stall::NotReady(_) => "never ready again".to_owned(),
             Stall::Retrying(..) => ENDLESS_RETRIES.to_owned(),
             Stall::Unfinished(..) => "a change of members never completes".to_owned(),
+            Stall::Violated(violation) => violation.property.clone(),
             Stall::Unshown(_) => NAME.to_owned(),
             Stall::Unread { .. } => "writes are never visible again".to_owned(),
             Stall::Failing(suspect) => match &suspect.subject.class {
@@ -77,6 +79,7 @@ impl Finding {
             Stall::Failing(suspect) => {
                 format!("{} are stuck since {}", suspect.subject, suspect.first_failure.began)
             }
+            Stall::Violated(violation) => format!("{} was violated after the history", violation.property),
             _ => format!("not within {} s without a fault", self.calm.as_secs()),
         }
     }
@@ -98,6 +101,7 @@ impl Finding {
                 format!("{when}, \"{change}\" was still requested in vain: {}", shortened(why, 400))
             }
             Stall::Failing(suspect) => describe_failures(suspect),
+            Stall::Violated(violation) => format!("{when}, {}", violation.story.trim_end_matches('.')),
             Stall::Unshown(why) => format!("it was not seen to work at the end: {}", shortened(why, 300)),
         }
     }

@@ -188,3 +188,18 @@ fn a_doubt_outlasts_retries_that_are_usual() {
     assert_eq!(remains(Some(Box::new(doubt))), Some(Verdict::Unknown));
     assert_eq!(remains(None), None);
 }
+
+#[test]
+fn an_invariant_that_is_violated_after_the_history_is_an_anomaly() {
+    let violation = history::InvariantViolation {
+        property: "monotonic status".to_owned(),
+        source: String::new(),
+        story: "n2 reported the term 10, and then 8".to_owned(),
+    };
+    let stall = Stall::Violated(violation);
+    let finding =
+        Finding { stall, nodes: Vec::new(), calm: Duration::ZERO, doubt: None, exit: None, rest: None };
+    let report = finding.report(&History::new(), None, None);
+    assert_eq!((report.verdict, &*report.anomalies[0].name), (Verdict::Invalid, "monotonic status"));
+    assert!(report.anomalies[0].story.ends_with("n2 reported the term 10, and then 8."));
+}
