@@ -17,7 +17,8 @@ use crate::{Conclusion, Listener};
 use checkers::Verdict;
 use cluster::HarnessError;
 use runner::check::promises::LeftOut;
-use runner::spec::scenario::{classics, variations};
+use runner::spec::scenario::classics::{self, Classic};
+use runner::spec::scenario::variations;
 use runner::spec::{DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, TestSpec, passwords, setup};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,9 +84,7 @@ impl SweepPlan {
         for (why, names) in unpromised {
             self.left_out.push(LeftOut { what: names.join(", "), why });
         }
-        applying.sort_by_cached_key(|classic| {
-            classic.source().parse().map_or(0, |scenario| scenario.lines.len() / STEPS_OF_SHORT)
-        });
+        let applying = in_order(&applying);
         if !applying.is_empty() {
             let classics = applying.iter().map(|classic| classic.name.to_owned()).collect();
             let mut interruptions = BTreeMap::new();
@@ -98,6 +97,19 @@ impl SweepPlan {
             self.scenarios.push(SystemScenarios { test, classics, variations, interruptions, has_steps });
         }
     }
+}
+
+/// Orders scenarios so that a short sweep has the same share of each family. The long ones come last.
+fn in_order<'c>(scenarios: &[&'c Classic]) -> Vec<&'c Classic> {
+    let mut placed = Vec::new();
+    for family in scenarios.chunk_by(|one, other| one.family == other.family) {
+        for (index, classic) in family.iter().enumerate() {
+            let length = classic.source().parse().map_or(0, |scenario| scenario.lines.len() / STEPS_OF_SHORT);
+            placed.push(((length, (index + 1) * scenarios.len() / family.len()), *classic));
+        }
+    }
+    placed.sort_by_key(|(place, _)| *place);
+    placed.into_iter().map(|(_, classic)| classic).collect()
 }
 
 impl SystemScenarios {
@@ -361,5 +373,19 @@ pub fn with_likely_mistake(runs: &[&TestLine]) -> Option<String> {
     match runs.iter().find_map(|line| line.signs.likely_mistake.as_ref()) {
         Some(mistake) => Some(format!("{name}; likely mistake: {mistake}")),
         None => Some(name.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_life_cycle_does_not_wait_for_all_scenarios_of_consensus() {
+        let names = ["old-leader-reads", "slow-clock", "figure-8", "all-restart", "snapshot", "join"];
+        let scenarios = names.map(|name| classics::find(name).unwrap());
+        let ordered: Vec<&str> = in_order(&scenarios).iter().map(|classic| classic.name).collect();
+        assert_eq!(ordered[..3], ["old-leader-reads", "slow-clock", "snapshot"]);
+        assert_eq!(ordered.len(), names.len());
     }
 }

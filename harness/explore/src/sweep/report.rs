@@ -173,14 +173,14 @@ impl<'r> Report<'r> {
         Some(text)
     }
 
-    /// Returns the lines of the promises. A violation needs no others, and its finding says more.
+    /// Returns the lines of the promises. Beside a violation, whose finding says more, only the untested count.
     fn lines_of_promises(&self) -> String {
-        if self.promises.verdict() == Verdict::Invalid {
-            return String::new();
-        }
         let mut by_label: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (label, line) in self.promises.lines() {
             by_label.entry(label).or_default().push(line);
+        }
+        if self.promises.verdict() == Verdict::Invalid {
+            by_label.retain(|label, _| *label == "not tested");
         }
         let groups =
             by_label.iter().map(|(label, lines)| some_lines(&format!("{label}:"), lines, LINES_FOR_PROMISES));

@@ -27,11 +27,12 @@ impl Part {
     const ALL: [Part; 6] =
         [Part::Promises, Part::Seeds, Part::Interruptions, Part::Requests, Part::Search, Part::Variations];
 
-    /// Returns its share of the time. Untested promises get at least four times as much as another part.
+    /// Returns its share of the time. The parts that come to an end get the most.
     fn weight(self) -> f64 {
         match self {
             Part::Promises => 12.0,
-            Part::Seeds | Part::Interruptions | Part::Requests | Part::Search => 3.0,
+            Part::Requests => 9.0,
+            Part::Seeds | Part::Interruptions | Part::Search => 3.0,
             Part::Variations => 2.0,
         }
     }
