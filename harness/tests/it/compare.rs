@@ -78,7 +78,10 @@ fn a_lease_is_safe_within_its_assumed_drift_and_unsafe_at_twice_that() {
     let store = TempDir::new().unwrap();
     let line = "compare raft:lease_reads=on --scenarios leader-in-minority --rate 10 --axis drift=10%,20%";
     let result = run_line(line, store.path());
-    result.assert_out(0, &["* drift 20% is UNSAFE in leader-in-minority.", "* No run of drift 10% had"]);
+    result.assert_out(
+        0,
+        &["* drift 20% is UNSAFE in leader-in-minority.", "* No anomaly has shown with drift 10%."],
+    );
     assert!(!result.out.contains("lost"), "a stale read loses nothing: {}", result.out);
 }
 
@@ -100,7 +103,10 @@ fn soak_a_lease_on_a_monotonic_clock_is_safe_within_its_assumed_drift_and_unsafe
     let project = Project::raft_in_c();
     let options = "--on sim --rate 10 --scenarios leader-in-minority --axis drift=20%,40%";
     let compared = project.expect(0, &format!("compare raft.toml:lease_reads=on {options}"));
-    compared.assert_out(0, &["* drift 40% is UNSAFE in leader-in-minority.", "* No run of drift 20% had"]);
+    compared.assert_out(
+        0,
+        &["* drift 40% is UNSAFE in leader-in-minority.", "* No anomaly has shown with drift 20%."],
+    );
 }
 
 #[test]

@@ -15,6 +15,13 @@ use runner::store::run_directory::TestFile;
 use std::collections::BTreeSet;
 use systems::SystemSpec;
 
+const STEADY_NETWORK: &str = "The simulated round trips hardly vary. A real network has spikes, in which a short \
+    election timeout deposes a sound leader, so leave a wide margin above the longest round trip.";
+const BATCHES: &str = "primary-backup batches the writes that have waited, and primary-backup-async sends each \
+    at once. That explains their numbers of messages and syncs.";
+/// The notes without which the answer of a comparison would mislead, so that they belong to it.
+pub const CAVEATS: [&str; 2] = [STEADY_NETWORK, BATCHES];
+
 /// Returns the nodes, the target, the load, the number of runs and the `common` environment, in words.
 pub fn conditions(
     request: &CompareOptions,
@@ -182,6 +189,7 @@ fn notes_on_models(columns: &[PreparedColumn], scenarios: &[Scenario]) -> Vec<St
         has_no_single_leader && layout.is_some_and(|layout| layout.leader.is_some())
     });
 
+    let has_several_timeouts = columns.windows(2).any(|pair| pair[0].timeouts() != pair[1].timeouts());
     let has_leases = columns.iter().any(|prepared| prepared.settings().variant.lease_reads);
     let notes = [
         (
@@ -193,11 +201,8 @@ fn notes_on_models(columns: &[PreparedColumn], scenarios: &[Scenario]) -> Vec<St
             has_system(&["sharded"]),
             "sharded is 2PC across three Raft groups, each with a replica on every node.",
         ),
-        (
-            has_system(&["primary-backup"]) && has_system(&["primary-backup-async"]),
-            "primary-backup sends the writes that have waited in one batch, and primary-backup-async sends each at \
-             once. So the asynchronous one needs more messages.",
-        ),
+        (has_system(&["primary-backup"]) && has_system(&["primary-backup-async"]), BATCHES),
+        (has_several_timeouts && columns.iter().all(PreparedColumn::has_simulated_hardware), STEADY_NETWORK),
         (
             has_several_rates && columns.iter().any(PreparedColumn::has_simulated_hardware),
             "Each simulated node has one CPU, and a message costs the same whatever its size. The model leaves out \

@@ -62,10 +62,11 @@ const BUILT_IN: &[(&str, &str)] = files![
     "power-loss",
     "region-loss",
     "two-crashes",
+    "three-crashes",
 ];
 
-/// `all` leaves this scenario out: its result follows from the sizes of the cluster and its quorums.
-const TWO_CRASHES: &str = "two-crashes";
+/// `all` leaves these scenarios out: their results follow from the sizes of the cluster and its quorums.
+const SEVERAL_CRASHES: [&str; 2] = ["two-crashes", "three-crashes"];
 
 /// The built-in scenarios whose failure needs more nodes than their faults name. Of three nodes, for example,
 /// the leader and one follower are still a majority.
@@ -112,7 +113,7 @@ pub fn is_built_in(name: &str) -> bool {
 /// If one is neither.
 pub fn select(words: &[String], recorded: &BTreeMap<String, Steps>) -> Result<Vec<Scenario>, HarnessError> {
     let names: Vec<_> = BUILT_IN.iter().map(|(name, _)| *name).chain([RANDOM]).collect();
-    let all: Vec<_> = names.iter().copied().filter(|name| *name != TWO_CRASHES).collect();
+    let all: Vec<_> = names.iter().copied().filter(|name| !SEVERAL_CRASHES.contains(name)).collect();
     let expanded = words
         .iter()
         .flat_map(|word| if history::typed::name(word) == ALL { all.clone() } else { vec![word.trim()] });

@@ -7,6 +7,7 @@ use super::matrix::{HEALTHY_PERCENT, MIN_LEAD, lost_under_load, recovered, row_o
 use super::table::number;
 use crate::compare::aimed::UNREPLICATED_WRITE;
 use crate::compare::measure::{Metric, Spread};
+use crate::compare::notes::CAVEATS;
 use crate::compare::scenario::{NO_FAULT, RANDOM};
 use crate::compare::timeline::Timeline;
 use crate::compare::{Cell, Comparison, Row};
@@ -56,9 +57,16 @@ pub fn sentences(comparison: &Comparison) -> Vec<String> {
         "fails some operations at first, and recovers without the repair,",
         "fail some operations at first, and recover without the repair,",
     ));
+    sentences.extend(answer.by_column(
+        keeps_failing,
+        "still fails some operations after its outage",
+        "still fail some operations after their outages",
+    ));
     sentences.extend(answer.saturation());
+    sentences.extend(answer.best_by_zone());
     sentences.extend(answer.failovers());
     sentences.extend(answer.costs());
+    sentences.extend(comparison.notes.iter().filter(|note| CAVEATS.contains(&note.as_str())).cloned());
     sentences
 }
 
@@ -94,6 +102,18 @@ fn is_partly_up(cell: &Cell) -> bool {
     let has_fault = cell.timelines.iter().any(|run| run.faults.len() == 1);
     let served = cell.measured.spread(Metric::ServedPercent).map_or(100.0, |spread| spread.median);
     has_fault && most(cell, Metric::UnavailableMs) == 0.0 && served < HEALTHY_PERCENT
+}
+
+/// Returns whether a cell is back from an outage before the repair, but without serving as it should.
+fn keeps_failing(cell: &Cell) -> bool {
+    let has_outage = most(cell, Metric::UnavailableMs) > 0.0;
+    let is_unhealthy = |run: &Timeline| {
+        run.served_percent.is_some_and(|served| served < HEALTHY_PERCENT)
+            && run.faults.len() == 1
+            && !run.is_down_until_repair()
+            && run.settled.is_none_or(|settled| settled.served + settled.conflicts < HEALTHY_PERCENT)
+    };
+    has_outage && !is_stuck(cell) && cell.timelines.iter().any(is_unhealthy)
 }
 
 fn most(cell: &Cell, metric: Metric) -> f64 {
@@ -166,12 +186,15 @@ impl Answer<'_> {
             let mut losses = Vec::new();
             for Row { name: row, cells, .. } in rows {
                 let cell = &cells[column];
-                let is_unreplicated = cell.aimed.get(UNREPLICATED_WRITE) == Some(&Verdict::Invalid);
+                let is_unreplicated = cell.aimed.get(UNREPLICATED_WRITE) == Some(&Verdict::Invalid)
+                    && cell.invalid_with_load().0 == 0;
                 match (lost_under_load(cell), cell.lost_in_aimed) {
                     (Some(lost), _) => losses.push(format!("{lost} in a run of {row}")),
                     (None, 0) => {}
-                    (None, lost) if is_unreplicated => losses.push(format!(
-                        "{lost} in {row} if the crash is aimed at a write that has not yet left the leader"
+                    (None, _) if is_unreplicated => sentences.push(format!(
+                        "In {row}, {name} loses each write that has not yet left the leader, as an aimed run \
+                         shows. That is the rate times the lag of sending. The runs with load showed no loss: \
+                         a write that is on its way outlives the crash."
                     )),
                     (None, lost) => losses.push(format!("{lost} in {row} if the fault is aimed at a write")),
                 }
@@ -190,7 +213,7 @@ impl Answer<'_> {
         if safe.len() == self.names.len() {
             sentences.push("No run had an anomaly.".to_owned());
         } else if !safe.is_empty() {
-            sentences.push(format!("No run of {} had an anomaly.", self.listed(&safe)));
+            sentences.push(format!("No anomaly has shown with {}.", self.listed(&safe)));
         }
         let is_lucky = |cell: &Cell| cell.outside_guarantees && !is_unsafe(cell);
         sentences.extend(self.by_column(is_lucky, "promises no safety", "promise no safety"));
@@ -243,6 +266,26 @@ impl Answer<'_> {
         cells.chunks(axis.values.len()).map(sentence).collect()
     }
 
+    /// Says which column is quickest for the clients of each zone, if that is not the same for all.
+    fn best_by_zone(&self) -> Option<String> {
+        let cells = &self.comparison.row(NO_FAULT)?.cells;
+        let mut best_columns = BTreeSet::new();
+        let mut clauses = Vec::new();
+        for zone in cells.first()?.write_ms_by_zone.keys() {
+            let mut medians = Vec::new();
+            for (column, cell) in cells.iter().enumerate() {
+                medians.push((column, Spread::of(cell.write_ms_by_zone.get(zone)?)?.median));
+            }
+            medians.sort_by(|(_, one), (_, other)| one.total_cmp(other));
+            let [(best, lowest), (_, next), ..] = medians[..] else { return None };
+            if lowest < (1.0 - MIN_LEAD) * next {
+                best_columns.insert(best);
+                clauses.push(format!("in {zone} with {} ({} ms)", self.names[best], number(lowest)));
+            }
+        }
+        (best_columns.len() > 1).then(|| format!("Writes are quickest for clients {}.", clauses.join("; ")))
+    }
+
     /// Ranks the outages of the rows in which some columns recover by themselves.
     fn failovers(&self) -> Vec<String> {
         let rows = self.comparison.scenarios.iter().filter(|row| row.name != NO_FAULT);
@@ -292,7 +335,7 @@ impl Answer<'_> {
             .iter()
             .map(|(level, columns)| format!("{level} with {}", self.listed(columns)))
             .collect();
-        (levels.len() > 1).then(|| format!("The costs buy different guarantees: {}.", levels.join("; ")))
+        (levels.len() > 1).then(|| format!("The guarantees differ: {}.", levels.join("; ")))
     }
 
     /// Says which columns have the lowest and the highest value of a metric. Only those count that stay safe
@@ -323,7 +366,9 @@ impl Answer<'_> {
             } else {
                 String::new()
             };
-            return Some(format!("{subject} is {range}{unit}{named}, and no difference exceeds the noise."));
+            return Some(format!(
+                "{subject} is {range}{unit}{named}, and no difference is beyond both the noise and 5 %."
+            ));
         }
         let factor = highest.median / lowest.median;
         let times = if factor.is_finite() { format!(", {factor:.1} times as much") } else { String::new() };

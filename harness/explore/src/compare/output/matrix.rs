@@ -132,7 +132,7 @@ impl Summary {
 
         // A second detail means that the system was blocked, much slower, or short of the rate.
         let grade = match worst {
-            _ if is_stuck || stuck_runs > 0 => "stuck",
+            _ if is_stuck || stuck_runs > 0 || cell.is_blocked_until_repair() => "stuck",
             Verdict::Unknown => "untested",
             _ if served < HEALTHY_PERCENT && recovered.is_none() || details.len() > 1 => "degraded",
             _ => "good",

@@ -92,7 +92,7 @@ pub fn text(comparison: &Comparison) -> String {
         let columns: Vec<_> = columns.map(|(column, words)| format!("{} ({words})", column.system)).collect();
         notes.push(format!("The columns differ: {}.", columns.join(", ").replace(" ()", "")));
     }
-    notes.extend(comparison.notes.iter().cloned());
+    notes.extend(comparison.notes.iter().filter(|note| !answer.contains(note)).cloned());
     if !named.is_empty() {
         notes.extend(comparison.scenarios.iter().flat_map(matrix::remarks));
     }
