@@ -40,6 +40,11 @@ pub fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
     if !bugs.is_empty() {
         return replay_bugs(&bugs, args);
     }
+    if runner::store::files::list(&args.run, "").is_ok_and(|names| names.is_empty()) {
+        let error = HarnessError::new(format!("repeat {}", args.run.display()), "the directory is empty");
+        let advice = "Put a `bug.tribunal` of `tribunal shrink` or a scenario into it, or name a run.";
+        return Err(Failure::usage(error.advise(advice)));
+    }
 
     let run =
         open(&args.run, args).and_then(|run| refuse_without_effect(args, run)).map_err(Failure::usage)?;

@@ -19,6 +19,7 @@ use runner::spec::faults::registry;
 use runner::spec::secrets::{self, Secrets};
 use runner::spec::{Faults, TestSpec, setup};
 use runner::store::result_folder::STEPS;
+use runner::store::run_directory::RunDirectory;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -173,6 +174,12 @@ fn print_row(row: &Row, request_width: usize, way_width: usize) {
 /// Prints how to repeat each failure, and then prints and writes the list of promises.
 fn conclude(rows: &[Row], promises: &Promises, store: &Path) -> Exit {
     let broken = rows.iter().filter(|row| matches!(row.result, Finding::Breaks(_)));
+    // The run that has ended last may have been deleted.
+    if let Some(path) = broken.clone().find_map(|row| row.run.clone())
+        && let Err(error) = (RunDirectory { path }).link_latest()
+    {
+        terminal::warn(&error.to_string());
+    }
     for Row { request, way, reproduce, run, .. } in broken {
         let stored = run.as_ref().map(|run| format!("  stored in:  {}\n", run.display())).unwrap_or_default();
         terminal::print(&format!("\n{request}, {way}\n  reproduce:  {reproduce}\n{stored}"));

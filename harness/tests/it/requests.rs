@@ -190,6 +190,7 @@ fn steps_names_the_one_request_whose_retry_is_not_idempotent() {
         "{}",
         ended.transcript()
     );
+    assert!(bank.read("store/latest/junit.xml").contains("<failure"), "`latest` is the broken run");
 }
 
 #[test]

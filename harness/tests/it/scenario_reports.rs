@@ -67,6 +67,13 @@ fn nodes_that_are_stopped_together_have_their_own_restarts() {
 }
 
 #[test]
+fn an_empty_folder_of_regression_tests_is_refused_with_the_remedy() {
+    let project = Project::with(&[]);
+    std::fs::create_dir(project.path("bugs")).unwrap();
+    project.expect(254, "replay bugs").assert_err(254, &["the directory is empty", "bug.tribunal"]);
+}
+
+#[test]
 fn junit_has_the_names_of_the_scenario() {
     let (project, _) = failed_project();
     let junit = project.read("store/test.xml");

@@ -130,7 +130,8 @@ fn init_takes_the_compose_file_the_document_and_the_runner_of_a_folder_and_overw
         "'/tests/it/applications/tickets/* . && echo IMAGE=a >.env"
     ));
     project.run("init").assert_out(0, &["2 writes and 1 read", "to front, port 8000", "recovery -- pytest"]);
-    assert!(project.read(".github/workflows/tribunal.yml").contains("tribunal sweep tribunal.toml --on sim"));
+    let workflow = project.read(".github/workflows/tribunal.yml");
+    assert!(workflow.contains("tribunal sweep tribunal.toml --on sim") && workflow.contains("replay bugs/"));
 
     project.write("tribunal.toml", "mine");
     project.expect(254, "init");

@@ -24,6 +24,9 @@ jobs:
       - name: Get the images
         run: docker compose pull --ignore-buildable && docker compose build
       # Add a step here that installs what your tests need.
+      - name: Replay the stored bugs
+        if: hashFiles('bugs/**/*.tribunal', 'bugs/**/*.scenario') != ''
+        run: tribunal replay bugs/ --trust
       - name: Go on with what earlier sweeps have learned
         id: corpus
         uses: actions/cache/restore@v6

@@ -113,7 +113,7 @@ fn keeps_failing(cell: &Cell) -> bool {
             && !run.is_down_until_repair()
             && run.settled.is_none_or(|settled| settled.served + settled.conflicts < HEALTHY_PERCENT)
     };
-    has_outage && !is_stuck(cell) && cell.timelines.iter().any(is_unhealthy)
+    has_outage && !is_stuck(cell) && !is_unsafe(cell) && cell.timelines.iter().any(is_unhealthy)
 }
 
 fn most(cell: &Cell, metric: Metric) -> f64 {
