@@ -80,6 +80,8 @@ pub struct Timeline {
     pub served_percent: Option<f64>,
     /// How the operations fared in the second half of the fault, if there was only one.
     pub settled: Option<Settled>,
+    /// The shares of the reads and of the writes in that half that failed, in percent.
+    pub late_failures: [f64; 2],
     /// The rate before the first fault, if it was below the planned one.
     pub shortfall: Option<Shortfall>,
     end: f64,
@@ -184,6 +186,7 @@ impl Timeline {
             latency_ms: latencies.into_iter().map(|all| quantile(all, 0.5)).collect(),
             served_percent: served_percent(operations, &faults, planned_rate),
             settled: settled(operations, &faults, planned_rate),
+            late_failures: late_failures(operations, &faults),
             shortfall: shortfall(operations, faults.first().map_or(end, |fault| fault.from), planned_rate),
             faults,
             outages,
@@ -280,6 +283,16 @@ fn settled(operations: &[Operation], faults: &[Period], planned_rate: f64) -> Op
     let due = rate_before.min(planned_rate) * (half.seconds() - slowest);
     let keeps_up = sent > 0.0 && sent >= due - 4.0 * due.sqrt();
     keeps_up.then(|| Settled { served: 100.0 * served / sent, conflicts: 100.0 * conflicts / sent })
+}
+
+fn late_failures(operations: &[Operation], faults: &[Period]) -> [f64; 2] {
+    let [fault] = faults else { return [0.0; 2] };
+    let half = fault.from.midpoint(fault.to)..fault.to;
+    [false, true].map(|is_write| {
+        let late = operations.iter().filter(|op| op.is_write == is_write && half.contains(&op.begin));
+        let failed = late.clone().filter(|op| op.success.is_none()).count();
+        100.0 * failed as f64 / late.count().max(1) as f64
+    })
 }
 
 /// Returns the long periods in which no write succeeded.
@@ -430,6 +443,12 @@ mod tests {
             .map(|to| timeline(200, (2.0, to)))
             .map(|it| (it.is_down_until_repair(), it.ends_in_outage()));
         assert_eq!(states, [(false, false), (true, false), (true, true)]);
+    }
+
+    #[test]
+    fn failures_in_the_second_half_of_a_fault_are_counted_for_reads_and_for_writes() {
+        assert_eq!(timeline(200, (2.0, 3.0)).late_failures, [0.0, 0.0]);
+        assert_eq!(timeline(200, (2.0, 6.5)).late_failures, [0.0, 100.0]);
     }
 
     #[test]

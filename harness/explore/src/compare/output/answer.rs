@@ -57,11 +57,7 @@ pub fn sentences(comparison: &Comparison) -> Vec<String> {
         "fails some operations at first, and recovers without the repair,",
         "fail some operations at first, and recover without the repair,",
     ));
-    sentences.extend(answer.by_column(
-        keeps_failing,
-        "still fails some operations after its outage",
-        "still fail some operations after their outages",
-    ));
+    sentences.extend(answer.lasting_failures());
     sentences.extend(answer.saturation());
     sentences.extend(answer.best_by_zone());
     sentences.extend(answer.failovers());
@@ -104,16 +100,18 @@ fn is_partly_up(cell: &Cell) -> bool {
     has_fault && most(cell, Metric::UnavailableMs) == 0.0 && served < HEALTHY_PERCENT
 }
 
-/// Returns whether a cell is back from an outage before the repair, but without serving as it should.
-fn keeps_failing(cell: &Cell) -> bool {
-    let has_outage = most(cell, Metric::UnavailableMs) > 0.0;
-    let is_unhealthy = |run: &Timeline| {
-        run.served_percent.is_some_and(|served| served < HEALTHY_PERCENT)
-            && run.faults.len() == 1
+/// Returns the worst run of a cell that is back from an outage before the repair, but goes on failing.
+fn run_that_keeps_failing(cell: &Cell) -> Option<&Timeline> {
+    if most(cell, Metric::UnavailableMs) == 0.0 || is_stuck(cell) || is_unsafe(cell) {
+        return None;
+    }
+    let failed = |run: &Timeline| run.late_failures[0].max(run.late_failures[1]);
+    let is_unhealthy = |run: &&Timeline| {
+        failed(run) > 100.0 - HEALTHY_PERCENT
             && !run.is_down_until_repair()
             && run.settled.is_none_or(|settled| settled.served + settled.conflicts < HEALTHY_PERCENT)
     };
-    has_outage && !is_stuck(cell) && !is_unsafe(cell) && cell.timelines.iter().any(is_unhealthy)
+    cell.timelines.iter().filter(is_unhealthy).max_by(|one, other| failed(one).total_cmp(&failed(other)))
 }
 
 fn most(cell: &Cell, metric: Metric) -> f64 {
@@ -244,6 +242,27 @@ impl Answer<'_> {
         sentences
     }
 
+    /// Says what the columns still fail after they have come back from an outage.
+    fn lasting_failures(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for row in &self.comparison.scenarios {
+            for (name, cell) in self.names.iter().zip(&row.cells) {
+                let Some(run) = run_that_keeps_failing(cell) else { continue };
+                let [reads, writes] = run.late_failures;
+                let reasons = cell.measured.reasons.iter().max_by_key(|(_, count)| **count);
+                let mostly =
+                    reasons.map(|(reason, _)| format!(", mostly with \"{reason}\"")).unwrap_or_default();
+                sentences.push(format!(
+                    "After its outage in {}, {name} goes on failing during the fault: in the worst run, \
+                     {reads:.0} % of the reads and {writes:.0} % of the writes{mostly}.",
+                    row.name
+                ));
+            }
+        }
+        sentences.truncate(MAX_FAILOVERS);
+        sentences
+    }
+
     /// Says at which rate each system no longer keeps up.
     fn saturation(&self) -> Vec<String> {
         let Some(axis) = self.comparison.axis.as_ref().filter(|axis| axis.name == "rate") else {
@@ -310,8 +329,9 @@ impl Answer<'_> {
         if row.cells.windows(2).any(|pair| pair[0].measured.workload() != pair[1].measured.workload()) {
             return Vec::new();
         }
-        // A large matrix has its own table of costs.
-        let shown = if self.comparison.scenarios.len() > MAX_FAILOVERS { &COSTS[..1] } else { &COSTS[..] };
+        // A large matrix has its own table of costs, which the plots of an axis push off the screen.
+        let is_large = self.comparison.scenarios.len() > MAX_FAILOVERS && self.comparison.axis.is_none();
+        let shown = if is_large { &COSTS[..1] } else { &COSTS[..] };
         let mut runs = row.cells.iter().flat_map(|cell| &cell.timelines);
         let has_tail = runs.all(|run| run.successes() >= OPERATIONS_FOR_TAIL);
         let mut sentences = Vec::new();
@@ -319,6 +339,11 @@ impl Answer<'_> {
             if has_tail || *metric != Metric::WriteP99Ms {
                 sentences.extend(self.ranking(row, *metric, subject, unit));
             }
+        }
+        if self.comparison.scenarios.len() > 1
+            && let Some(first) = sentences.first_mut()
+        {
+            *first = first.replacen("The", "Without faults, the", 1);
         }
         sentences.extend(self.guarantees(row));
         sentences
