@@ -173,10 +173,11 @@ impl<'c> Call<'c> {
     /// time.
     fn limit(&mut self, mut timeout: Option<u64>) {
         if timeout == Some(0) {
-            let pause = self.thread.idle_pause();
+            let pause = self.thread.idle_pause().max(self.thread.pause_of_busy_loop());
             timeout = Some(if self.thread.idle_calls > FREE_POLLS { pause } else { 0 });
         } else {
             self.thread.idle_calls = 0;
+            self.thread.polls_without_wait = 0;
         }
         self.thread.deadline = timeout.map_or(NEVER, |timeout| self.scheduler.after(timeout));
     }

@@ -17,6 +17,9 @@ use std::sync::atomic::Ordering::Relaxed;
 pub const SECOND: u64 = 1_000_000_000;
 /// The longest pause of a thread that polls or yields again and again.
 pub const LONGEST_IDLE_PAUSE: u64 = 128 * RESOLUTION;
+/// After so many polls without any wait, the pauses of a thread grow further, up to the second value.
+const POLLS_OF_BUSY_LOOP: u64 = 256;
+const LONGEST_PAUSE_OF_BUSY_LOOP: u64 = SECOND / 50;
 /// How far readings may take the clock ahead of the true time, in nanoseconds. Then the thread waits, and
 /// time passes. A message takes longer, so it does not seem to arrive before it was sent.
 const LEAD: u64 = 64 * STEP;
@@ -40,6 +43,14 @@ impl Thread {
     pub fn idle_pause(&mut self) -> u64 {
         self.idle_calls = self.idle_calls.saturating_add(1);
         (RESOLUTION << self.idle_calls.saturating_sub(8).min(16)).min(LONGEST_IDLE_PAUSE)
+    }
+
+    /// Counts a poll that may not wait, and returns the least pause of a thread whose event loop never does.
+    /// A ready descriptor ends that pause, so only the timers of the loop are late by it.
+    pub fn pause_of_busy_loop(&mut self) -> u64 {
+        self.polls_without_wait += 1;
+        let excess = self.polls_without_wait.saturating_sub(POLLS_OF_BUSY_LOOP);
+        (excess * 10 * RESOLUTION).min(LONGEST_PAUSE_OF_BUSY_LOOP)
     }
 }
 

@@ -75,6 +75,8 @@ pub struct Thread {
     pub streak: Streak,
     /// How often it has polled, yielded or spun in vain since it last waited.
     pub idle_calls: u32,
+    /// How often it has polled since its last call that could wait, whatever those polls have found.
+    pub polls_without_wait: u64,
     pub stops: Stops,
     pub printing: Printing,
     /// Whether the thread is busy, and waits only so that virtual time passes.
@@ -201,6 +203,7 @@ impl Thread {
             credentials: Credentials::default(),
             streak: Streak::default(),
             idle_calls: 0,
+            polls_without_wait: 0,
             stops: Stops::default(),
             spins_in: None,
             printing: Default::default(),

@@ -122,6 +122,18 @@ fn an_interpreter_that_spins_lets_its_other_threads_run() {
 
 #[test]
 #[ignore = "real: needs Python, ptrace and namespaces"]
+fn a_loop_that_never_waits_makes_few_rounds_but_sees_an_event_at_once() {
+    let code = "\
+reader, writer = os.pipe()
+sent, rounds = [], 0
+threading.Timer(10.003, lambda: (sent.append(time.monotonic()), os.write(writer, b'x'))).start()
+while not select.select([reader], [], [], 0)[0]: rounds += 1
+print(rounds < 1000, time.monotonic() - sent[0] < 0.001)";
+    assert_eq!(run(1, code), ("True True".to_owned(), 10, true));
+}
+
+#[test]
+#[ignore = "real: needs Python, ptrace and namespaces"]
 fn two_readings_of_the_clock_are_never_equal() {
     let rises = "rises = lambda times: all(a < b for a, b in zip(times, times[1:]))
 micros = lambda: time.monotonic_ns() // 1000";
