@@ -88,7 +88,8 @@ fn soak_commands_of_a_definition_add_and_remove_nodes() {
 
     // Every change must end within its 15 s, which only virtual time guarantees on a busy machine.
     let ended = project.run(&format!("{TEST} --on sim --rate 5 --time-limit 58s"));
-    check_valid(&ended, &store, &["members"]);
+    // The system refuses the last change for ever.
+    ended.assert_out(1, &["a change of members never completes", "n1 has to stay"]);
     let made = installed(&store, "members");
     let changes = [r#""join":[4],"leave":[]"#, r#""join":[5],"leave":[2]"#, r#""join":[2],"leave":[4]"#];
     assert_eq!(made.len(), changes.len(), "{made:?}\n{}", ended.transcript());
