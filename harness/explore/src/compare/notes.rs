@@ -102,7 +102,7 @@ impl PreparedColumn {
     }
 }
 
-/// Returns for each column its size, guarantee, timeouts, lease and quorums, each if the columns differ in it.
+/// Returns the size, guarantee, timeouts, lease and quorums of each column, where the columns differ.
 pub fn differences(columns: &[PreparedColumn]) -> Vec<String> {
     let properties: [fn(&PreparedColumn) -> String; 5] = [
         |prepared| {

@@ -173,7 +173,8 @@ impl<'r> Report<'r> {
         Some(text)
     }
 
-    /// Returns the lines of the promises. Beside a violation, whose finding says more, only the untested count.
+    /// Returns the lines of the promises. With a violation, whose finding says more, these are only the
+    /// untested ones.
     fn lines_of_promises(&self) -> String {
         let mut by_label: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (label, line) in self.promises.lines() {

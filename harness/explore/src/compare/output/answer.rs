@@ -105,13 +105,19 @@ fn run_that_keeps_failing(cell: &Cell) -> Option<&Timeline> {
     if most(cell, Metric::UnavailableMs) == 0.0 || is_stuck(cell) || is_unsafe(cell) {
         return None;
     }
-    let failed = |run: &Timeline| run.late_failures[0].max(run.late_failures[1]);
-    let is_unhealthy = |run: &&Timeline| {
-        failed(run) > 100.0 - HEALTHY_PERCENT
-            && !run.is_down_until_repair()
-            && run.settled.is_none_or(|settled| settled.served + settled.conflicts < HEALTHY_PERCENT)
-    };
-    cell.timelines.iter().filter(is_unhealthy).max_by(|one, other| failed(one).total_cmp(&failed(other)))
+    let failing = cell.timelines.iter().filter(|run| keeps_failing(run));
+    failing.max_by(|one, other| worst_late_share(one).total_cmp(&worst_late_share(other)))
+}
+
+fn keeps_failing(run: &Timeline) -> bool {
+    worst_late_share(run) > 100.0 - HEALTHY_PERCENT
+        && !run.is_down_until_repair()
+        && run.settled.is_none_or(|settled| settled.served + settled.conflicts < HEALTHY_PERCENT)
+}
+
+fn worst_late_share(run: &Timeline) -> f64 {
+    let [reads, writes] = run.late_failures;
+    reads.max(writes)
 }
 
 fn most(cell: &Cell, metric: Metric) -> f64 {
