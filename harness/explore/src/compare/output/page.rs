@@ -89,6 +89,7 @@ fn values_of_row(row: &Row, plots: Vec<String>) -> Value {
     };
     context! {
         name => &row.name,
+        is_built_in => row.steps.is_none(),
         title => &row.title,
         about => &row.about,
         lasting,
