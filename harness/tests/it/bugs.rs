@@ -59,6 +59,16 @@ const WORKLOADS: &[(&[Bug], &str)] = &[
     (&[Bug::LocksOnlyWrites], "write-skew"),
 ];
 
+/// The bugs that random faults do not show, each with the classic scenario that does.
+const SCENARIOS: [(Bug, &str); 6] = [
+    (Bug::HandOverNeverEnds, "hand-over"),
+    (Bug::HandOverWithoutTimeout, "hand-over-to-dead"),
+    (Bug::SnapshotForgetsTerm, "term-and-snapshot"),
+    (Bug::SnapshotEdgeMissed, "snapshot-edge"),
+    (Bug::LongConflictStays, "long-conflict"),
+    (Bug::PreVoteIgnoresLeader, "stable-leader"),
+];
+
 /// Returns a test that shows a bug in the first protocol that can have it.
 pub fn test_for_bug(bug: Bug, seed: u64) -> Test {
     test_for_bug_in(bug, bug.protocols()[0], seed)
@@ -67,17 +77,16 @@ pub fn test_for_bug(bug: Bug, seed: u64) -> Test {
 /// Returns a test that shows a bug: frequent faults of every kind, or a special plan for bugs that need a
 /// sequence of faults.
 pub fn test_for_bug_in(bug: Bug, protocol: &'static str, seed: u64) -> Test {
+    if let Some((_, scenario)) = SCENARIOS.iter().find(|(known, _)| *known == bug) {
+        let test = Test::new(protocol).on(Target::sim()).seed(seed).bug(Some(bug));
+        return test.with(|spec| spec.scenario = variations::find(scenario));
+    }
     let test = stress_test(protocol, seed).bug(Some(bug));
     if let Some(&(_, workload)) = WORKLOADS.iter().find(|(bugs, _)| bugs.contains(&bug)) {
         return test.workload(workload);
     }
     match bug {
         Bug::LeaseReads => isolated_leaders_with_clock(test, Some("clock:drift=0.5:primaries")),
-        // No fault requests a hand-over.
-        Bug::HandOverNeverEnds => {
-            let test = Test::new(protocol).on(Target::sim()).seed(seed).bug(Some(bug));
-            test.with(|spec| spec.scenario = variations::find("hand-over"))
-        }
         Bug::LateReplyConfirmsRead => late_replies(test),
         Bug::AckClaimsWholeLog => short_terms(test),
         Bug::ChangeBeforeOwnCommit => concurrent_membership_changes(test),

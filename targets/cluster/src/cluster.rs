@@ -20,6 +20,18 @@ use std::time::{Duration, Instant};
 /// Why a cluster of built-in protocols cannot do something.
 const NEEDS_DEFINITION: &str = "that needs a system with a definition";
 
+/// How soon a change of the leader must be noticed. Each request for a status costs a simulated node as much
+/// as several operations.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Attention {
+    /// Nothing waits for it.
+    Usual,
+    /// A step waits for it, but what follows does not depend on the moment.
+    Soon,
+    /// What follows must come before the new leader has done much.
+    AtOnce,
+}
+
 /// A cluster under test. Between `start` and `stop`, time passes only inside [`Cluster::next`]. The outcomes
 /// of calls and the results of faults arrive there, each as a [`ClusterEvent`].
 pub trait Cluster {
@@ -155,9 +167,9 @@ pub trait Cluster {
         ResourceUsage::default()
     }
 
-    /// Begins or ends a time in which a change of the leader must be noticed at once. Returns how long it
-    /// takes until [`Cluster::primaries`] is up to date.
-    fn watch_leaders(&self, _closely: bool) -> Duration {
+    /// Sets how soon a change of the leader must be noticed. Returns how long it takes until
+    /// [`Cluster::primaries`] is up to date.
+    fn watch_leaders(&self, _attention: Attention) -> Duration {
         Duration::ZERO
     }
 

@@ -22,8 +22,8 @@ mod zones;
 pub use abilities::Abilities;
 pub use cache::cache_folder;
 pub use cluster::{
-    ClockReading, Cluster, ClusterEvent, ClusterView, Facts, Orchestration, Readings, Records, ResourceUsage,
-    SentMessage,
+    Attention, ClockReading, Cluster, ClusterEvent, ClusterView, Facts, Orchestration, Readings, Records,
+    ResourceUsage, SentMessage,
 };
 pub use colours::without_colours;
 pub use commands::{

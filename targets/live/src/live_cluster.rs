@@ -20,8 +20,8 @@ use crate::worker::{self, ClientOptions, Job};
 use crate::zones::Delays;
 use crate::{commands, earlier_runs, message_logs};
 use cluster::{
-    Abilities, Cluster, ClusterEvent, ClusterView, Command, Ending, Execution, Facts, HarnessError, Manner,
-    Readings, Records, ResourceUsage, Retry, SentMessage, StartChange, System, Zones,
+    Abilities, Attention, Cluster, ClusterEvent, ClusterView, Command, Ending, Execution, Facts,
+    HarnessError, Manner, Readings, Records, ResourceUsage, Retry, SentMessage, StartChange, System, Zones,
 };
 use history::steps::{Counted, Counting};
 use history::wording::joined;
@@ -677,9 +677,9 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         }
     }
 
-    fn watch_leaders(&self, closely: bool) -> Duration {
+    fn watch_leaders(&self, attention: Attention) -> Duration {
         let Some(Running { cluster, .. }) = &self.running else { return Duration::ZERO };
-        cluster.calm.watch_closely(closely);
+        cluster.calm.watch(attention);
         // The result allows for the time that a node takes to respond, which is longer for a real one.
         if cluster.hosts.simulation().is_some() { 2 * CLOSE_INTERVAL } else { 30 * CLOSE_INTERVAL }
     }

@@ -234,8 +234,8 @@ impl Cluster for Programs {
         Readings { numbers: self.administration.numbers.clone().into_iter().collect(), clocks: Vec::new() }
     }
 
-    fn watch_leaders(&self, closely: bool) -> Duration {
-        self.administration.is_watching.set(closely);
+    fn watch_leaders(&self, attention: cluster::Attention) -> Duration {
+        self.administration.is_watching.set(attention != cluster::Attention::Usual);
         2 * CLOSE_INTERVAL
     }
 

@@ -138,6 +138,21 @@ bugs! {
         HandOverNeverEnds "hand-over-never-ends"
             "a leader that is deposed during a hand-over refuses all writes when it leads again (shows in the scenario hand-over)"
             "Raft thesis 3.10: a transfer that does not complete must be aborted",
+        HandOverWithoutTimeout "hand-over-without-timeout"
+            "a leader refuses writes until its successor has taken over, even if that is down (shows in the scenario hand-over-to-dead)"
+            "Raft thesis 3.10: a transfer that does not complete within an election timeout is aborted",
+        SnapshotForgetsTerm "snapshot-forgets-term"
+            "a node that compacts its log stores the term of its snapshot, and no vote (shows in the scenario term-and-snapshot)"
+            "RedisLabs/redisraft 46a6ad0; Raft, figure 2: currentTerm and votedFor are on stable storage",
+        SnapshotEdgeMissed "snapshot-edge-missed"
+            "a leader sends nothing to a follower that lacks only the last entry of the snapshot (shows in the scenario snapshot-edge)"
+            "Raft §7: a leader sends its snapshot if it has discarded the next entry that a follower needs",
+        LongConflictStays "long-conflict-stays"
+            "a leader gives up on a follower with more than 50 conflicting entries (shows in the scenario long-conflict)"
+            "Raft §5.3: the leader steps back until the logs match",
+        PreVoteIgnoresLeader "pre-vote-ignores-leader"
+            "a node grants pre-votes although it hears a leader (shows in the scenario stable-leader)"
+            "openvswitch/ovs c34c21bb0; thesis 9.6: a voter must not have heard a leader within the election timeout",
         RetryAppliedTwice "retry-applied-twice"
             "a call that the client retried after a timeout is applied twice (shows with --retry)"
             "Raft §8: if the leader crashes after committing and before responding, the client will retry; thesis 6.3",

@@ -20,13 +20,18 @@ const KEY: Key = Key(0);
 
 /// Bugs that need faults which this test does not have. Clocks are exact here, so leases are safe, persisted
 /// records are durable even without a sync, no message is delayed for longer than an election takes, and few
-/// messages arrive twice. No hand-over is requested.
+/// messages arrive twice. No hand-over is requested, and no test demands progress.
 const NEED_OTHER_FAULTS: &[Bug] = &[
     Bug::LeaseReads,
     Bug::NoSync,
     Bug::LateReplyConfirmsRead,
     Bug::VotesCountedTwice,
     Bug::HandOverNeverEnds,
+    Bug::HandOverWithoutTimeout,
+    Bug::SnapshotForgetsTerm,
+    Bug::SnapshotEdgeMissed,
+    Bug::LongConflictStays,
+    Bug::PreVoteIgnoresLeader,
 ];
 
 /// Bugs that need other calls than reads and writes of registers, or retries, or clients that notice whether

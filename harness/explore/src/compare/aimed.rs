@@ -84,10 +84,8 @@ pub fn clock_rate_of_server(prepared: &PreparedColumn) -> Option<f64> {
 /// Returns the verdict of an aimed run on the safety of its system. A system that is only stuck has shown
 /// nothing, and the runs with load measure its outage.
 pub fn verdict(result: &RunResult) -> Verdict {
-    let of_report = |report: &Report| match report.verdict {
-        Verdict::Invalid if report.checker == stalls::NAME => Verdict::Unknown,
-        verdict => verdict,
-    };
+    let of_report =
+        |report: &Report| if stalls::is_only_stuck(report) { Verdict::Unknown } else { report.verdict };
     result.analysis.reports.iter().map(of_report).max().unwrap_or(Verdict::Unknown)
 }
 

@@ -32,7 +32,8 @@ impl Part {
         match self {
             Part::Promises => 12.0,
             Part::Requests => 9.0,
-            Part::Seeds | Part::Interruptions | Part::Search => 3.0,
+            Part::Interruptions => 6.0,
+            Part::Seeds | Part::Search => 3.0,
             Part::Variations => 2.0,
         }
     }
@@ -131,7 +132,7 @@ mod tests {
 
     #[test]
     fn parts_of_equal_weight_get_equal_time_however_long_their_runs_are() {
-        let runs = order(&[(Part::Seeds, 20), (Part::Interruptions, 1)], 420);
+        let runs = order(&[(Part::Seeds, 20), (Part::Search, 1)], 420);
         assert_eq!(runs.iter().filter(|part| **part == Part::Seeds).count(), 20);
     }
 

@@ -2,6 +2,7 @@
 //! the simulator, a status request costs as much as several operations. So the longer a cluster is calm, the
 //! longer the pauses between these requests become.
 
+use cluster::Attention;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -16,12 +17,14 @@ pub const CLOSE_INTERVAL: Duration = Duration::from_millis(5);
 /// The interval grows to the time watched so far, divided by this. So the number of requests during an
 /// election hardly depends on the timeouts of the system.
 const REQUESTS_PER_WATCH: u32 = 30;
+/// How many times as long both are if the moment of a change does not matter.
+const LOOSENESS: u32 = 6;
 
 #[derive(Clone)]
 pub struct Calm {
     began: watch::Sender<Instant>,
-    /// Since when the leaders are watched closely; `None` if they are not.
-    watched_since: watch::Sender<Option<Instant>>,
+    /// Since when the leaders are watched, and how loosely; `None` if they are not.
+    watched_since: watch::Sender<Option<(Instant, u32)>>,
 }
 
 impl Calm {
@@ -34,9 +37,13 @@ impl Calm {
         self.began.send_replace(Instant::now());
     }
 
-    /// Begins or ends a time in which a change of a status must be noticed at once.
-    pub fn watch_closely(&self, closely: bool) {
-        self.watched_since.send_replace(if closely { Some(Instant::now()) } else { None });
+    /// Sets how soon a change of a status must be noticed.
+    pub fn watch(&self, attention: Attention) {
+        self.watched_since.send_replace(match attention {
+            Attention::Usual => None,
+            Attention::Soon => Some((Instant::now(), LOOSENESS)),
+            Attention::AtOnce => Some((Instant::now(), 1)),
+        });
         self.end();
     }
 
@@ -44,7 +51,9 @@ impl Calm {
     pub async fn await_interval(&self, usual: Duration) {
         let mut watched_since = self.watched_since.subscribe();
         let interval = match *watched_since.borrow() {
-            Some(since) => (since.elapsed() / REQUESTS_PER_WATCH).max(CLOSE_INTERVAL).min(usual),
+            Some((since, looseness)) => {
+                ((since.elapsed() / REQUESTS_PER_WATCH).max(CLOSE_INTERVAL) * looseness).min(usual)
+            }
             None => usual,
         };
         let watch_begins =

@@ -40,7 +40,10 @@ impl Raft {
         last: LogPosition,
         out: &mut Output,
     ) {
-        let granted = !self.has_live_leader(now) && self.is_up_to_date(last);
+        // Planted bug pre-vote-ignores-leader: only the leader itself objects.
+        let ignores_leader =
+            self.has(Bug::PreVoteIgnoresLeader) && !matches!(self.role, RoleState::Leader(_));
+        let granted = (!self.has_live_leader(now) || ignores_leader) && self.is_up_to_date(last);
         out.push(Effect::Send { to: from, message: Message::PreVoteReply { term, granted } });
     }
 

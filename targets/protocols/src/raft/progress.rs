@@ -3,6 +3,7 @@
 use super::log::Log;
 use super::message::Message;
 use super::snapshot::EncodedSnapshot;
+use crate::Bug;
 use crate::raft::log::LogPosition;
 use history::{NodeId, Time};
 use std::collections::VecDeque;
@@ -61,6 +62,7 @@ pub(super) struct Source<'a> {
     pub(super) encoded_snapshot: Option<&'a Arc<EncodedSnapshot>>,
     /// The size of a snapshot chunk.
     pub(super) chunk: usize,
+    pub(super) bug: Option<Bug>,
 }
 
 /// The fields that are the same in all appends, whatever the follower.
@@ -103,6 +105,10 @@ impl Progress {
     ) -> Option<Message> {
         let log = source.log;
         if self.next <= log.base().index && !matches!(self.mode, SendMode::Install { .. }) {
+            // Planted bug snapshot-edge-missed: it takes the last entry of the snapshot for one of the log.
+            if source.bug == Some(Bug::SnapshotEdgeMissed) && self.next == log.base().index {
+                return None;
+            }
             let encoded_snapshot = Arc::clone(source.encoded_snapshot?);
             self.in_flight.clear();
             self.mode = SendMode::Install { encoded_snapshot, received_bytes: 0, awaiting_reply: false };

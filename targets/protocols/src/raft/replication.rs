@@ -59,7 +59,8 @@ impl Raft {
     pub(super) fn replicate(&mut self, out: &mut Output) {
         let append_header = self.append_header();
         let chunk = self.options.compaction.chunk.max(1);
-        let source = Source { log: &self.log, encoded_snapshot: self.encoded_snapshot.as_ref(), chunk };
+        let encoded_snapshot = self.encoded_snapshot.as_ref();
+        let source = Source { log: &self.log, encoded_snapshot, chunk, bug: self.options.bug };
         if let RoleState::Leader(leader) = &mut self.role {
             leader.replicate(&source, append_header, out);
         }
@@ -190,6 +191,10 @@ impl Raft {
         round: u64,
         out: &mut Output,
     ) {
+        // Planted bug long-conflict-stays: it looks for a match only among the last 50 entries.
+        if self.has(Bug::LongConflictStays) && conflict.term > 0 && rejected > conflict.index + 50 {
+            return;
+        }
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(follower) = leader.follower(from) else { return };
         follower.record_reply(round, now);

@@ -134,7 +134,10 @@ impl Raft {
     /// Returns records that give the node's durable state: term and vote, its snapshot, and its log.
     fn records_with(&self, snapshot: Option<Snapshot>) -> Vec<Record> {
         let base = self.log.base();
-        let mut records = vec![Record::TermAndVote { term: self.term, vote: self.vote }];
+        // Planted bug snapshot-forgets-term: it stores the term of its last entry.
+        let forgets = self.has(Bug::SnapshotForgetsTerm);
+        let (term, vote) = if forgets { (self.log.last().term, None) } else { (self.term, self.vote) };
+        let mut records = vec![Record::TermAndVote { term, vote }];
         if let Some(snapshot) = snapshot {
             let (at, members) = self.log.members_at(base.index);
             records.push(Record::Snapshot {

@@ -21,7 +21,10 @@ impl Raft {
     pub(super) fn begin_hand_over(&mut self, now: Time, to: NodeId, out: &mut Output) -> bool {
         let is_possible = matches!(self.role, RoleState::Leader(_)) && self.members().is_voter(to);
         if is_possible && to != self.me && self.successor.is_none() {
-            self.successor = Some((to, now + self.options.timing.election));
+            // Planted bug hand-over-without-timeout: it never gives up.
+            let waits_for_ever = self.has(Bug::HandOverWithoutTimeout);
+            let deadline = if waits_for_ever { Time::NEVER } else { now + self.options.timing.election };
+            self.successor = Some((to, deadline));
             self.transfer_leadership(out);
         }
         is_possible

@@ -17,7 +17,7 @@ mod tests;
 pub use exits::late_exits;
 pub use inquiry::Inquiry;
 pub use probes::{FreshValues, first_write, is_simple_write};
-pub use report::{is_logged_late, retried_line, without_retries};
+pub use report::{is_logged_late, is_only_stuck, retried_line, without_retries};
 
 use checkers::progress::{Answer, Class, Monitor, Suspect};
 use checkers::{Budget, Checker, Report, UnexpectedExits};

@@ -4,7 +4,7 @@ use super::logs::{self, Log, TellingLine};
 use super::{Finding, NAME, Stall};
 use crate::store::node_logs::{self, panics};
 use checkers::progress::{Class, Suspect};
-use checkers::{Anomaly, Report, fault_spans};
+use checkers::{Anomaly, Report, Verdict, fault_spans};
 use history::wording::{joined, shortened};
 use history::{History, NodeId};
 use linux::virtual_time::{Answer, Request, is_inside};
@@ -19,6 +19,14 @@ const BEFORE_LINE: &str = " keeps logging:\n    ";
 const BEFORE_REST: &str = "\nApart from that, ";
 /// The number of nodes whose logs and threads an anomaly shows.
 const SHOWN_NODES: usize = 3;
+
+/// How the summary of a report ends if the system is not stuck, but has broken a rule.
+const VIOLATED_LATE: &str = "was violated after the history";
+
+/// Returns whether a report shows that the system is stuck, and nothing worse.
+pub fn is_only_stuck(report: &Report) -> bool {
+    report.checker == NAME && report.verdict == Verdict::Invalid && !report.summary.ends_with(VIOLATED_LATE)
+}
 
 impl Finding {
     /// Returns the report, while the nodes still run. `beyond_promise` is a fault of the history from which
@@ -79,7 +87,7 @@ impl Finding {
             Stall::Failing(suspect) => {
                 format!("{} are stuck since {}", suspect.subject, suspect.first_failure.began)
             }
-            Stall::Violated(violation) => format!("{} was violated after the history", violation.property),
+            Stall::Violated(violation) => format!("{} {VIOLATED_LATE}", violation.property),
             _ => format!("not within {} s without a fault", self.calm.as_secs()),
         }
     }

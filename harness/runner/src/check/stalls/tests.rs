@@ -202,4 +202,5 @@ fn an_invariant_that_is_violated_after_the_history_is_an_anomaly() {
     let report = finding.report(&History::new(), None, None);
     assert_eq!((report.verdict, &*report.anomalies[0].name), (Verdict::Invalid, "monotonic status"));
     assert!(report.anomalies[0].story.ends_with("n2 reported the term 10, and then 8."));
+    assert!(!super::is_only_stuck(&report));
 }

@@ -32,7 +32,8 @@ const KILLS: [(&str, &str); 3] =
 
 /// The scenarios in which a restarted node must help to elect a leader although it reaches only one other
 /// node.
-const RESTARTS_BEHIND_PARTITION: [&str; 2] = ["figure-8", "leader-loses-power"];
+const RESTARTS_BEHIND_PARTITION: [&str; 4] =
+    ["figure-8", "leader-loses-power", "election-with-catch-up", "long-conflict"];
 
 impl Source {
     /// Returns a classic scenario or a variation as it suits the system. It has kills in place of its power
@@ -45,7 +46,7 @@ impl Source {
             return self;
         }
         let fitted = if spec.on.name() == "sim" { self.for_simulator(system) } else { self };
-        fitted.with_life_cycle_of(system).with_promised_stops(spec, system)
+        fitted.with_life_cycle_of(system).outlasting_timeouts_of(system).with_promised_stops(spec, system)
     }
 
     fn with_promised_stops(self, spec: &TestSpec, system: &SystemSpec) -> Source {
@@ -136,7 +137,7 @@ impl Classic {
         check_calls(scenario, spec, system)?;
         let nodes = nodes_of(scenario, spec, system)?;
         if self.family == Family::LifeCycle || self.has_operation() {
-            self.check_promised(system)?;
+            self.check_promised(spec, system)?;
             scenario
                 .sample_plan(system, nodes)
                 .and(scenario.check_test(spec))
@@ -358,6 +359,8 @@ fn tolerates(
         let has_victims = match &promised.of {
             Some(Selector::These(listed)) => victims.iter().all(|victim| listed.contains(victim)),
             Some(Selector::Relative(_)) => false,
+            // A system that survives the loss of one node may rely on the others for that.
+            Some(Selector::One | Selector::Primaries) if nodes == 1 => false,
             selector => promise::allows_count(selector.as_ref(), victims.len(), nodes.into()),
         };
         covers_delay || (promised.kind == fault.kind && has_variant && has_victims)

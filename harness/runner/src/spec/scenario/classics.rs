@@ -56,7 +56,9 @@ pub const ALL: &[Classic] = classics! {
         "election" "write" "catch-up" "old-leader-returns" "snapshot" "catch-up-by-snapshot"
         "old-leader-gets-snapshot" "join" "promotion" "join-by-snapshot" "snapshot-with-members"
         "remove-follower" "remove-leader" "removed-node-runs-on" "shrink-to-one" "grow-from-one"
-        "promotion-from-one" "hand-over" "hand-over-to-lagging" "come-back-empty" "majority-writes";
+        "promotion-from-one" "hand-over" "hand-over-to-lagging" "hand-over-to-dead" "come-back-empty"
+        "empty-voter" "snapshot-edge" "term-and-snapshot" "election-with-catch-up"
+        "long-conflict" "stable-leader" "majority-writes";
 };
 
 pub fn find(name: &str) -> Option<&'static Classic> {

@@ -4,24 +4,31 @@
 use super::Source;
 use super::classics::{self, Classic, Family};
 use history::steps::MAX_STEPS;
+use std::time::Duration;
+use systems::SystemSpec;
 
 /// The line that an interruption replaces.
 const MARK: &str = "wait steps";
 /// Stands for the time in which the other nodes go on, which is longer than an election.
 const MEANWHILE: &str = "meanwhile";
-const MEANWHILE_WITH_LEADER: [&str; 3] = ["wait 3s", "all: write y &", "wait 1s"];
-const MEANWHILE_WITHOUT: [&str; 1] = ["wait 4s"];
+const MEANWHILE_WITH_LEADER: [&str; 3] = [OUTAGE, "all: write y &", "wait 1s"];
+const MEANWHILE_WITHOUT: [&str; 2] = [OUTAGE, "wait 1s"];
+/// The line and the length of that time, unless a system has longer timeouts.
+const OUTAGE: &str = "wait 3s  # The others notice it.";
+const USUAL_OUTAGE: Duration = Duration::from_secs(3);
 
 /// Each interruption with its steps. `actor` is about to make the step, and `old` is the leader or the
 /// coordinator.
-const ALL: [(&str, &[&str]); 12] = [
+const ALL: [(&str, &[&str]); 14] = [
     ("restart", &["kill:actor", "start actor &"]),
     ("reboot", &["crash:actor", "start actor &"]),
+    ("restart-alone", &["kill:actor", "partition:isolate:actor", "start actor &", MEANWHILE]),
     ("crash", &["crash:actor", MEANWHILE]),
     ("leader-crash", &["crash:old", MEANWHILE]),
     ("all-crash", &["crash:all"]),
     ("pause", &["pause:actor", MEANWHILE]),
     ("slow-sync", &["disk:slow=3s:actor", MEANWHILE]),
+    ("failed-sync", &["disk:sync-errors:actor", "wait 200ms", "repair:disk", MEANWHILE]),
     ("cut", &["partition:isolate:actor", MEANWHILE]),
     ("depose", &["partition:isolate:old", MEANWHILE]),
     ("reset", &["connection:reset:actor"]),
@@ -67,6 +74,20 @@ pub fn find(name: &str) -> Option<Source> {
     Some(Source { file: name.into(), text })
 }
 
+impl Source {
+    /// Returns an interruption that outlasts the `timeouts` of a system.
+    pub(super) fn outlasting_timeouts_of(mut self, system: &SystemSpec) -> Source {
+        let application = system.application();
+        let longest = application.timeouts.iter().filter_map(|text| nemesis::duration(text).ok()).max();
+        if let Some(outage) = longest.map(|longest| longest * 3 / 2).filter(|outage| *outage > USUAL_OUTAGE) {
+            let length = format!("{}ms", outage.as_millis());
+            self.text = self.text.replace(OUTAGE, &OUTAGE.replace("3s", &length));
+            self.text = self.text.replace("disk:slow=3s:actor", &format!("disk:slow={length}:actor"));
+        }
+        self
+    }
+}
+
 impl Classic {
     /// Returns whether it has an operation that can be interrupted.
     pub fn has_operation(&self) -> bool {
@@ -85,6 +106,18 @@ impl Classic {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_interruption_outlasts_the_longest_timeout() {
+        let text_with = |timeouts: &str| {
+            let process = "process = [{ name = 'a', start = ['a'] }]";
+            let text = format!("name = 'a'\n{process}\ncluster.timeouts = [{timeouts}]");
+            let system = SystemSpec::Defined(systems::Definition::parse(&text, None).unwrap().into());
+            find("write@1:slow-sync").unwrap().outlasting_timeouts_of(&system).text
+        };
+        assert!(text_with("'1s'").contains("disk:slow=3s:actor\nwait 3s "));
+        assert!(text_with("'10s', '1s'").contains("disk:slow=15000ms:actor\nwait 15000ms "));
+    }
 
     #[test]
     fn each_interruption_of_each_operation_is_a_scenario() {

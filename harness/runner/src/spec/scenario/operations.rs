@@ -5,6 +5,8 @@ use super::classics::Classic;
 use super::fit::has_guarantee;
 use super::life_cycle::with_sets;
 use super::template::plain;
+use crate::spec::TestSpec;
+use crate::spec::protocol_settings::ProtocolSettings;
 use history::typed::shell_word;
 use history::wording::joined;
 use systems::SystemSpec;
@@ -22,8 +24,10 @@ const OF_PROTOCOLS: [(&str, &str); 2] = [
 
 impl Classic {
     /// Checks that the system promises what only this scenario demands.
-    pub(super) fn check_promised(&self, system: &SystemSpec) -> Result<(), String> {
-        let of_raft = LifeCycle { removed_may_run: true, majority_writes: true, ..LifeCycle::default() };
+    pub(super) fn check_promised(&self, spec: &TestSpec, system: &SystemSpec) -> Result<(), String> {
+        let variant = ProtocolSettings::of(spec, system).unwrap_or_default().variant;
+        let majority_writes = variant.pre_vote && variant.check_quorum;
+        let of_raft = LifeCycle { removed_may_run: true, majority_writes, ..LifeCycle::default() };
         let promised = match system {
             SystemSpec::Defined(definition) => definition.lifecycle.clone(),
             SystemSpec::Protocol(info) if info.name == "raft" => of_raft,
@@ -33,9 +37,14 @@ impl Classic {
             "promotion" | "promotion-from-one" if matches!(system, SystemSpec::Protocol(_)) => {
                 return Err(format!("each node that joins {} begins as a learner", system.name()));
             }
-            "come-back-empty" if !promised.rejoins_empty => "rejoins_empty",
+            "snapshot-edge" | "term-and-snapshot"
+                if matches!(promised.snapshot, Some(Action::Writes { .. })) =>
+            {
+                return Err(format!("{} takes snapshots only by itself", system.name()));
+            }
+            "come-back-empty" | "empty-voter" if !promised.rejoins_empty => "rejoins_empty",
             "removed-node-runs-on" if !promised.removed_may_run => "removed_may_run",
-            "majority-writes" if !promised.majority_writes => "majority_writes",
+            "majority-writes" | "stable-leader" if !promised.majority_writes => "majority_writes",
             _ => return Ok(()),
         };
         Err(format!("{} does not promise `{key}` in [lifecycle]", system.name()))
@@ -63,7 +72,7 @@ impl Source {
         // A system with a leader may never replace it. Unless it is known to be a replicated log, a failure
         // without an interruption shows only that the scenario does not suit it.
         let is_log = definition.reports_progress() || definition.has_life_cycle();
-        if !is_log && self.text.contains("wait steps\n") {
+        if !is_log && !self.text.contains("actor = step ") {
             self.text = self.text.replace("cluster must be whole", "cluster -> whole");
         }
 

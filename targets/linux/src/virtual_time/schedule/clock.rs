@@ -17,8 +17,7 @@ use std::sync::atomic::Ordering::Relaxed;
 pub const SECOND: u64 = 1_000_000_000;
 /// The longest pause of a thread that polls or yields again and again.
 pub const LONGEST_IDLE_PAUSE: u64 = 128 * RESOLUTION;
-/// After so many polls without any wait, the pauses of a thread grow further, up to the second value.
-const POLLS_OF_BUSY_LOOP: u64 = 256;
+/// The same for a thread that has polled thousands of times without any wait.
 const LONGEST_PAUSE_OF_BUSY_LOOP: u64 = SECOND / 50;
 /// How far readings may take the clock ahead of the true time, in nanoseconds. Then the thread waits, and
 /// time passes. A message takes longer, so it does not seem to arrive before it was sent.
@@ -46,11 +45,11 @@ impl Thread {
     }
 
     /// Counts a poll that may not wait, and returns the least pause of a thread whose event loop never does.
-    /// A ready descriptor ends that pause, so only the timers of the loop are late by it.
+    /// A ready descriptor ends that pause. It grows slowly at first, because the loop may be doing a finite
+    /// piece of work between its polls.
     pub fn pause_of_busy_loop(&mut self) -> u64 {
         self.polls_without_wait += 1;
-        let excess = self.polls_without_wait.saturating_sub(POLLS_OF_BUSY_LOOP);
-        (excess * 10 * RESOLUTION).min(LONGEST_PAUSE_OF_BUSY_LOOP)
+        (self.polls_without_wait.saturating_pow(2) / 2).min(LONGEST_PAUSE_OF_BUSY_LOOP)
     }
 }
 

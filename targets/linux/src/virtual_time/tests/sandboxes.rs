@@ -126,10 +126,17 @@ fn a_loop_that_never_waits_makes_few_rounds_but_sees_an_event_at_once() {
     let code = "\
 reader, writer = os.pipe()
 sent, rounds = [], 0
-threading.Timer(10.003, lambda: (sent.append(time.monotonic()), os.write(writer, b'x'))).start()
+threading.Timer(100.003, lambda: (sent.append(time.monotonic()), os.write(writer, b'x'))).start()
 while not select.select([reader], [], [], 0)[0]: rounds += 1
-print(rounds < 1000, time.monotonic() - sent[0] < 0.001)";
-    assert_eq!(run(1, code), ("True True".to_owned(), 10, true));
+print(rounds < 10000, time.monotonic() - sent[0] < 0.001)";
+    assert_eq!(run(1, code), ("True True".to_owned(), 100, true));
+}
+
+#[test]
+#[ignore = "real: needs Python, ptrace and namespaces"]
+fn a_loop_that_polls_between_pieces_of_work_is_not_held_up() {
+    let code = "for _ in range(1400): select.select([], [], [], 0)\nprint('done')";
+    assert_eq!(run(1, code), ("done".to_owned(), 1, true));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::spec::scenario::{
     Subject, Target,
 };
 use crate::spec::secrets::tokens;
-use cluster::{Command, Ending, Execution, Session};
+use cluster::{Attention, Command, Ending, Execution, Session};
 use history::wording::shortened;
 use history::{NodeId, StepNote, Time};
 use std::collections::BTreeMap;
@@ -221,7 +221,7 @@ impl Attempts<'_> {
     fn has_handed_over(&mut self, began: usize, state: &State<'_>) -> Option<Result<(), String>> {
         let Some(&(next, deadline)) = self.hand_overs.get(&began) else { return Some(Ok(())) };
         let now = state.now();
-        let leaders = self.names.leaders_among(&state.cluster.nodes(), now, state)?;
+        let leaders = self.names.leaders_among(&state.cluster.nodes(), Attention::AtOnce, now, state)?;
         if !leaders.contains(&next) && now < deadline {
             return None;
         }
@@ -243,7 +243,7 @@ impl Attempts<'_> {
         now: Time,
         state: &State<'_>,
     ) -> Option<(bool, String)> {
-        let leaders = self.names.leaders_among(&state.cluster.nodes(), now, state)?;
+        let leaders = self.names.leaders_among(&state.cluster.nodes(), Attention::Soon, now, state)?;
         let numbers = state.cluster.readings().numbers.into_iter();
         let progress: BTreeMap<NodeId, u64> =
             numbers.filter_map(|(node, numbers)| Some((node, numbers.progress()?))).collect();
@@ -310,7 +310,9 @@ impl Attempts<'_> {
             Subject::Log(words) => self.look_at_logs(of, &self.names.resolve(words, state), state)?,
             Subject::Leader { of, except } => {
                 let among = self.names.resolve_except(of, except, state);
-                let Some(leaders) = self.names.leaders_among(&among, now, state) else { return Ok(None) };
+                let Some(leaders) = self.names.leaders_among(&among, Attention::Soon, now, state) else {
+                    return Ok(None);
+                };
                 self.names.stop_watching(state);
                 self.leaders(&leaders, expectation, state)
             }

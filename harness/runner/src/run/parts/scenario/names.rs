@@ -3,7 +3,7 @@
 use super::{LOOK_INTERVAL, Poll};
 use crate::run::engine::State;
 use crate::spec::scenario::{ALL, Nodes, Pick};
-use cluster::Roles;
+use cluster::{Attention, Roles};
 use history::wording::{joined, listed};
 use history::{NodeId, Rng, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,8 +12,8 @@ pub struct Names<'r> {
     roles: &'r Roles,
     /// The nodes of each name that the scenario has given, and of each zone.
     pub given: BTreeMap<String, Vec<NodeId>>,
-    /// From when on the cluster knows its present leaders, while it watches them closely.
-    fresh_at: Option<Time>,
+    /// From when on the cluster knows its present leaders, and how closely it watches them.
+    watch: Option<(Time, Attention)>,
     /// Whether the last look for a leader has found none at first.
     pub has_waited: bool,
     /// The names in the order in which they were first given, each with its node. That is `None` if the name
@@ -23,7 +23,7 @@ pub struct Names<'r> {
 
 impl<'r> Names<'r> {
     pub fn new(roles: &'r Roles) -> Names<'r> {
-        Names { roles, given: BTreeMap::new(), fresh_at: None, has_waited: false, order: Vec::new() }
+        Names { roles, given: BTreeMap::new(), watch: None, has_waited: false, order: Vec::new() }
     }
 
     /// Returns the nodes that the scenario has given this name.
@@ -85,7 +85,7 @@ impl<'r> Names<'r> {
         match pick {
             Pick::All | Pick::Spare => {}
             Pick::One => nodes = rng.pick(&nodes).copied().into_iter().collect(),
-            Pick::Leader => match self.leader_among(&nodes, now, state) {
+            Pick::Leader => match self.leader_among(&nodes, Attention::AtOnce, now, state) {
                 Some(leader) => nodes = vec![leader],
                 None => return Poll::Waiting(now + LOOK_INTERVAL, "there was no such leader"),
             },
@@ -105,8 +105,14 @@ impl<'r> Names<'r> {
     }
 
     /// Returns the leader among these nodes if there is exactly one. Call it again until there is.
-    pub fn leader_among(&mut self, nodes: &[NodeId], now: Time, state: &State<'_>) -> Option<NodeId> {
-        let [leader] = self.leaders_among(nodes, now, state)?[..] else {
+    pub fn leader_among(
+        &mut self,
+        nodes: &[NodeId],
+        attention: Attention,
+        now: Time,
+        state: &State<'_>,
+    ) -> Option<NodeId> {
+        let [leader] = self.leaders_among(nodes, attention, now, state)?[..] else {
             self.has_waited = true;
             return None;
         };
@@ -116,12 +122,18 @@ impl<'r> Names<'r> {
 
     /// Returns those of these nodes that report to lead; `None` until the reports are up to date. They stay
     /// so until [`Names::stop_watching`].
-    pub fn leaders_among(&mut self, nodes: &[NodeId], now: Time, state: &State<'_>) -> Option<Vec<NodeId>> {
-        if self.fresh_at.is_none() {
-            self.fresh_at = Some(now + state.cluster.watch_leaders(true));
+    pub fn leaders_among(
+        &mut self,
+        nodes: &[NodeId],
+        attention: Attention,
+        now: Time,
+        state: &State<'_>,
+    ) -> Option<Vec<NodeId>> {
+        if self.watch.is_none_or(|(_, present)| present < attention) {
+            self.watch = Some((now + state.cluster.watch_leaders(attention), attention));
             self.has_waited = false;
         }
-        if self.fresh_at.is_some_and(|fresh_at| now < fresh_at) {
+        if self.watch.is_some_and(|(fresh_at, _)| now < fresh_at) {
             return None;
         }
 
@@ -148,8 +160,8 @@ impl<'r> Names<'r> {
     }
 
     pub fn stop_watching(&mut self, state: &State<'_>) {
-        if self.fresh_at.take().is_some() {
-            state.cluster.watch_leaders(false);
+        if self.watch.take().is_some() {
+            state.cluster.watch_leaders(Attention::Usual);
         }
     }
 

@@ -5,7 +5,7 @@ use super::attempts::{Attempt, Attempts, Origin, Shown, note};
 use crate::check::scenario::Remark;
 use crate::run::engine::State;
 use crate::spec::scenario::{CommandKind, End, Expectation, Expected, Line, Step, Strength, Subject, Target};
-use cluster::Ending;
+use cluster::{Attention, Ending};
 use history::{NodeId, Time};
 use std::time::Duration;
 
@@ -276,7 +276,9 @@ impl<'r> Task<'r> {
         match self.line.step.target() {
             Some(Target::Leader { of, except }) => {
                 let among = attempts.names.resolve_except(of, except, state);
-                node = attempts.names.leader_among(&among, now, state);
+                let has_time = self.line.expectation().is_some_and(|expected| expected.is_eventual);
+                let attention = if has_time { Attention::Soon } else { Attention::AtOnce };
+                node = attempts.names.leader_among(&among, attention, now, state);
                 self.lacks_leader = node.is_none();
                 // A whole cluster must write, but its status page may hang. So the nodes are tried in turn.
                 if node.is_none() && !self.line.meaning.is_empty() && now >= self.began + times.limit / 4 {
