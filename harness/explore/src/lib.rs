@@ -27,6 +27,9 @@ pub trait Listener: Sync {
     /// Receives the progress as a line that replaces the previous one. An empty line ends it.
     fn status(&self, _line: &str) {}
 
+    /// Receives an anomaly of a new kind with its run, long before the result. A status follows.
+    fn found(&self, _text: &str) {}
+
     /// Receives a warning, which does not affect the result.
     fn warning(&self, _text: &str) {}
 

@@ -467,10 +467,16 @@ fn a_comparison_leaves_the_links_to_the_latest_run() {
 fn a_sweep_prints_its_progress_into_a_file() {
     let store = TempDir::new().unwrap();
     let log = store.path().join("log");
-    let mut command =
-        tribunal(&["sweep", "raft", "--seeds", "2", "--", "--time-limit=1s", "--nemesis=none"], store.path());
+    let line = "sweep raft --seeds 2 --no-shrink --bug stale-local-reads -- --time-limit=3s --nemesis=none";
+    let mut command = tribunal(&line.split(' ').collect::<Vec<_>>(), store.path());
     command.stderr(fs::File::create(&log).unwrap()).output().unwrap();
 
     let printed = fs::read_to_string(log).unwrap();
-    assert!(printed.starts_with("progress: 1 of 2 tests, 0 invalid, "), "{printed}");
+    let (finding, count) = printed.split_once('\n').unwrap();
+    let run = finding.strip_prefix("progress: found linearizable: stale read; see ").expect(&printed);
+    assert!(std::path::Path::new(run).join("report.html").is_file(), "{printed}");
+    assert!(
+        count.starts_with("progress: 1 of 2 tests, 1 invalid, ") && !count.contains("found"),
+        "{printed}"
+    );
 }

@@ -140,6 +140,8 @@ struct Shared {
     errors: usize,
     /// The number of anomalies of each combination, which is a test without its seed.
     anomalies: BTreeMap<Vec<String>, u32>,
+    /// The kinds of anomalies that the listener has been told.
+    announced: BTreeSet<String>,
     /// Ends the sweep.
     failure: Option<HarnessError>,
 }

@@ -139,9 +139,23 @@ impl Schedule<'_> {
         state.shares.end(part, work.unwrap_or(time), time);
         // Ctrl-C reaches the process of a test before it reaches `halt`.
         let is_stopped = halt.load(Ordering::Relaxed) || self.stop.load(Ordering::Relaxed);
+        if let Ok(line) = &result {
+            self.announce(&mut state, line);
+        }
         self.sweep.finish(&mut state, test, result, is_stopped);
         self.listener.status(&state.progress(self.sweep, self.begun, self.limits.time_budget));
         self.has_ended.notify_all();
+    }
+
+    /// Tells the listener of the first run with each kind of anomaly.
+    fn announce(&self, state: &mut Shared, line: &TestLine) {
+        if let (crate::Conclusion::Invalid, Some(run)) = (line.verdict, &line.run)
+            && !self.sweep.known.excuses(line)
+            && state.announced.insert(line.what.clone())
+        {
+            let scenario = line.classic.as_ref().map(|name| format!(", in {name}")).unwrap_or_default();
+            self.listener.found(&format!("found {}{scenario}; see {}", line.what, run.display()));
+        }
     }
 
     /// Returns the time that is left for tests, if there is a time budget.

@@ -22,19 +22,29 @@ pub struct SweepProgress {
     first: Duration,
     /// How long after the beginning the next line may be printed.
     next: Mutex<Duration>,
+    /// The findings that come before that line.
+    findings: Mutex<Vec<String>>,
 }
 
 impl SweepProgress {
     pub fn new() -> SweepProgress {
         let output = stderr().as_fd().try_clone_to_owned().and_then(|output| File::from(output).metadata());
         let first = if output.is_ok_and(|output| output.is_file()) { Duration::ZERO } else { QUIET_PIPE };
-        SweepProgress { begun: Instant::now(), first, next: Mutex::new(first) }
+        SweepProgress { begun: Instant::now(), first, next: Mutex::new(first), findings: Mutex::default() }
+    }
+
+    fn print_findings(&self) {
+        for finding in self.findings.lock().drain(..) {
+            Terminal.status("");
+            continue_warning(&format!("progress: {finding}"));
+        }
     }
 }
 
 impl Listener for SweepProgress {
     fn status(&self, line: &str) {
         if stderr().is_terminal() {
+            self.print_findings();
             return Terminal.status(line);
         }
 
@@ -45,8 +55,13 @@ impl Listener for SweepProgress {
             *next = self.first;
         } else if now >= *next {
             *next = now + (now / 5).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+            self.print_findings();
             continue_warning(&format!("progress: {line}"));
         }
+    }
+
+    fn found(&self, text: &str) {
+        self.findings.lock().push(text.to_owned());
     }
 
     fn warning(&self, text: &str) {

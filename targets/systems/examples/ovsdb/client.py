@@ -49,8 +49,9 @@ def leads(connection: socket.socket) -> bool:
 def execute(connection: socket.socket, f: str, key: int, value: int) -> dict[str, Any]:
     # Only the leader promises fresh reads. A pending write on it would block them, so writes of registers go to followers.
     needs_leader = {"read": None if logs_reads else True, "write": False}.get(f)
-    if needs_leader not in (None, leads(connection)):
-        return {"type": "fail", "redirect": random.choice([node for node in setup["nodes"] if node != setup["node"]])}
+    others = [node for node in setup["nodes"] if node != setup["node"]]
+    if others and needs_leader not in (None, leads(connection)):
+        return {"type": "fail", "redirect": random.choice(others)}
 
     if f != "read":
         transact(connection, "db", *[rows("delete", key)] * (f == "write"), insert(key, value))
