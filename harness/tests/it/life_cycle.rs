@@ -106,6 +106,14 @@ fn an_interruption_names_its_step_and_is_not_tested_beyond_the_last_one() {
 }
 
 #[test]
+fn an_anomaly_says_what_is_not_whole() {
+    let project = Project::empty();
+    project.expect(1, "test raft --on sim --seed 1 --bug snapshot-edge-missed --scenario snapshot-edge");
+    let verdict = project.read("store/latest/verdict.json");
+    assert!(verdict.contains(r#""a member does not catch up without a new write""#), "{verdict}");
+}
+
+#[test]
 #[ignore = "soak: takes long"]
 fn soak_the_next_sweep_goes_on_with_other_interruptions() {
     let project = Project::empty();

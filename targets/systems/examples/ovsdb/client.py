@@ -1,4 +1,4 @@
-"""`client.py IP PORT NAMED_ROWS LOGGED_READS` is a client of OVSDB. A register is one row with its key, and a set is all such rows."""
+"""`client.py IP PORT NAMED_ROWS LOGGED_READS FOLLOWERS_WRITE` is a client of OVSDB. A register is one row with its key, and a set is all such rows."""
 
 import json
 import random
@@ -8,7 +8,7 @@ import uuid
 from typing import Any
 
 ip, port = sys.argv[1], int(sys.argv[2])
-names_rows, logs_reads = (word == "True" for word in sys.argv[3:])
+names_rows, logs_reads, followers_write = (word == "True" for word in sys.argv[3:])
 
 
 def transact(connection: socket.socket, database: str, *operations: Any) -> Any:
@@ -47,8 +47,8 @@ def leads(connection: socket.socket) -> bool:
 
 
 def execute(connection: socket.socket, f: str, key: int, value: int) -> dict[str, Any]:
-    # Only the leader promises fresh reads. A pending write on it would block them, so writes of registers go to followers.
-    needs_leader = {"read": None if logs_reads else True, "write": False}.get(f)
+    # Only the leader promises fresh reads.
+    needs_leader = {"read": None if logs_reads else True, "write": False if followers_write else None}.get(f)
     others = [node for node in setup["nodes"] if node != setup["node"]]
     if others and needs_leader not in (None, leads(connection)):
         return {"type": "fail", "redirect": random.choice(others)}

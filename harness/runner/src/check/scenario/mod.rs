@@ -9,7 +9,7 @@ mod names;
 
 pub use names::Names;
 
-use crate::spec::scenario::{Line, Step, Strength, WrittenLine};
+use crate::spec::scenario::{Line, Step, Strength, WrittenLine, meaning_of_failure};
 use crate::store::files;
 use checkers::coverage::Completion;
 use checkers::{Anomaly, Budget, Checker, Report, TornCommit, Verdict};
@@ -246,7 +246,7 @@ fn report(course: &Course, has_anomaly: bool, history: &History) -> Report {
         let mut events = remark.events.clone();
         events.retain(|event| *event < history.entries().len());
         anomalies.push(Anomaly {
-            name: "unexpected outcome".to_owned(),
+            name: meaning_of_failure(&remark.what).unwrap_or("unexpected outcome").to_owned(),
             key: None,
             story: format!("The scenario is violated at {}.", remark.text()),
             events,

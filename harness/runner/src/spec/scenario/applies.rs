@@ -380,6 +380,28 @@ mod tests {
     }
 
     #[test]
+    fn only_a_raft_with_pre_vote_promises_a_stable_leader() {
+        let applies_with = |setting: &str| {
+            let set = vec![crate::spec::Setting::new(setting)];
+            let spec = TestSpec { set, on: Target::sim(), ..TestSpec::new("raft") };
+            classics::find("stable-leader")
+                .unwrap()
+                .check_applies(&spec, &setup::system(&spec).unwrap())
+                .is_ok()
+        };
+        assert_eq!(["pre_vote=on", "pre_vote=off"].map(applies_with), [true, false]);
+    }
+
+    #[test]
+    fn a_system_that_survives_the_loss_of_one_node_need_not_survive_that_of_its_only_one() {
+        let notation = registry(&setup::system(&TestSpec::new("raft")).unwrap());
+        let promised = notation.parse_list("kill:one").unwrap().faults;
+        let kill = &promised.or_all(&[])[0].intent.clone();
+        let victims = BTreeSet::from([NodeId(1)]);
+        assert_eq!([3, 1].map(|nodes| tolerates(&promised, "kill:n1", kill, &victims, nodes)), [true, false]);
+    }
+
+    #[test]
     fn a_pass_under_a_slow_clock_names_its_limit_only_for_real_servers() {
         fn has_limit(scenario: &str, system: &str, on: Target) -> bool {
             let spec = TestSpec { on, ..TestSpec::new(system) };

@@ -19,11 +19,24 @@ const BEFORE_QUORUMS: [(&str, &str); 3] = [
 ];
 const WITH_EACH_QUORUM: [(&str, &str); 3] = [
     ("connect quorum", ""),
-    ("leader of quorum: write z must eventually be ok", "the majority {quorum} cannot write on its own"),
+    ("leader of quorum: write z must eventually be ok", "a majority cannot write on its own ({quorum})"),
     ("quorum: read x", ""),
 ];
 const AFTER_QUORUMS: [(&str, &str); 2] =
     [("repair", ""), ("leader: write z must eventually be ok", "the connected cluster cannot write")];
+
+/// How the failures of `join … must complete` and `remove … must complete` begin.
+pub const JOIN_NEVER_COMPLETES: &str = "the join never completes";
+pub const REMOVAL_NEVER_COMPLETES: &str = "the removal never completes";
+
+/// Returns what the failure of a step of the life cycle means, from the text that describes it.
+pub fn meaning_of_failure(what: &str) -> Option<&'static str> {
+    let parts = BEFORE_QUORUMS.iter().chain(&WITH_EACH_QUORUM).chain(&AFTER_QUORUMS);
+    let meanings = parts.map(|(_, meaning)| meaning.trim_end_matches(" ({quorum})"));
+    meanings
+        .chain([JOIN_NEVER_COMPLETES, REMOVAL_NEVER_COMPLETES])
+        .find(|meaning| !meaning.is_empty() && what.starts_with(meaning))
+}
 
 /// Returns steps with calls to sets in place of their calls to registers.
 pub fn with_sets(steps: &str) -> String {

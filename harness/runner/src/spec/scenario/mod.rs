@@ -32,7 +32,7 @@ pub use calls::CallTemplate;
 pub use commands::{Body, CommandKind, CommandTemplate, Destination, Driver};
 pub use expectation::{Expectation, Expected, Finding, Strength};
 pub use faults::{connection_faults, fault_step, with_nodes_and_times};
-pub use life_cycle::QUORUM;
+pub use life_cycle::{JOIN_NEVER_COMPLETES, QUORUM, REMOVAL_NEVER_COMPLETES, meaning_of_failure};
 pub use line::is_free_name;
 pub use longer::with_longer_delay;
 pub use seen::{End, Seen};

@@ -8,7 +8,9 @@ use super::{Poll, ScenarioSteps};
 use crate::check::scenario::Remark;
 use crate::report::count::counted;
 use crate::run::engine::State;
-use crate::spec::scenario::{ALL, Each, Line, QUORUM, Step, StepWait, Until, Wait};
+use crate::spec::scenario::{
+    ALL, Each, JOIN_NEVER_COMPLETES, Line, QUORUM, REMOVAL_NEVER_COMPLETES, Step, StepWait, Until, Wait,
+};
 use cluster::MembershipController;
 use history::steps::Counting;
 use history::{NodeId, Time};
@@ -170,8 +172,9 @@ impl ScenarioSteps<'_> {
             return Poll::Waiting(now, "");
         }
 
-        let change = if matches!(line.step, Step::Members { joins: true, .. }) { "join" } else { "removal" };
-        let what = format!("the {change} never completes, although it was requested for {waited:.0?}: {why}");
+        let is_join = matches!(line.step, Step::Members { joins: true, .. });
+        let failure = if is_join { JOIN_NEVER_COMPLETES } else { REMOVAL_NEVER_COMPLETES };
+        let what = format!("{failure}, although it was requested for {waited:.0?}: {why}");
         let events = vec![note(line, None, &what, state)];
         self.course.violated.push(Remark { line: line.number, step: line.text.clone(), what, events });
         Poll::Stuck("the later steps need these members".to_owned())
