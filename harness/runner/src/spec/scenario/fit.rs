@@ -27,11 +27,18 @@ impl Scenario {
     /// Returns how many calls can be open at one node at most: those in the background, and one more. A call
     /// that must succeed in time is also tried beside an attempt that hangs.
     pub fn open_calls(&self) -> u32 {
-        let mut open = 1 + u32::from(self.calls().any(|(line, _)| line.is_eventual()));
-        for (line, _) in self.calls().filter(|(line, _)| line.in_background) {
-            open += line.step.times();
+        let in_background = |lines: &[Line]| -> u32 {
+            let calls =
+                lines.iter().filter(|line| line.in_background && matches!(line.step, Step::Call { .. }));
+            calls.map(|line| line.step.times()).sum()
+        };
+        let in_turn = 1 + u32::from(self.calls().any(|(line, _)| line.is_eventual()));
+        // An interruption may add a call. With other clients, the operation would have other steps than those
+        // that were counted without it.
+        match self.lines.iter().position(|line| matches!(line.step, Step::Wait(Wait::Steps(_)))) {
+            Some(at) => in_turn + in_background(&self.lines[..at]) + in_background(&self.lines[at..]).max(1),
+            None => in_turn + in_background(&self.lines),
         }
-        open
     }
 
     /// Returns the first line that can run a program or choose one. Redis and SQL can do that too.

@@ -120,15 +120,13 @@ mod tests {
     }
 
     #[test]
-    fn each_interruption_of_each_operation_is_a_scenario() {
+    fn each_interruption_of_each_operation_is_a_scenario_with_the_same_clients() {
         for classic in classics::ALL {
             for interruption in classic.interruptions() {
                 let source = find(&name(classic.name, 7, interruption)).unwrap();
-                assert!(
-                    source.parse().is_ok() && source.text.contains("actor = step 7\n"),
-                    "{}",
-                    source.text
-                );
+                assert!(source.text.contains("actor = step 7\n"), "{}", source.text);
+                let calls = [&source, &classic.source()].map(|source| source.parse().unwrap().open_calls());
+                assert_eq!(calls[0], calls[1], "{}", source.text);
             }
         }
         for wrong in ["join@0:crash", "join@151:crash", "join@1:flood", "figure-8@1:crash"] {
