@@ -224,6 +224,16 @@ fn a_line_of_the_log_shows_what_polling_misses() {
 }
 
 #[test]
+#[ignore = "real: needs ptrace, namespaces, Python and curl"]
+fn a_node_may_keep_calling_one_that_was_removed() {
+    let project = members();
+    project.write("a.scenario", "remove n3\nwait 8s\nn1: write x -> ok");
+    let test = "test members.toml --on sim --seed 1 --scenario a.scenario --set mistake=keeps-calling";
+    let ended = project.expect(0, test);
+    assert!(!ended.err.contains("keeps logging"), "{}", ended.err);
+}
+
+#[test]
 #[ignore = "real: needs root, Python and curl"]
 fn doctor_tries_each_operation() {
     let project = members();

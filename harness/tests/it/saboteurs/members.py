@@ -4,6 +4,8 @@ import json
 import os
 import socket
 import sys
+import threading
+import time
 
 name, ip, first, mistake = sys.argv[1:5]
 voters, learners, registers = set(sys.argv[5:]), set(), {}
@@ -29,6 +31,12 @@ def status():
     return json.dumps({"role": "L" if known["leader"] == name else "F", "index": index, "digest": digest})
 
 
+def keep_calling(node):
+    while True:
+        print(f"error: cannot connect to {node}", flush=True)
+        time.sleep(1)
+
+
 def change(verb, node):
     if verb == "add" and mistake == "refuses-n5" and node == "n5":
         return 409, "in progress"
@@ -44,6 +52,8 @@ def change(verb, node):
         voters.add(node)
     elif verb == "remove":
         voters.discard(node)
+        if mistake == "keeps-calling":
+            threading.Thread(target=keep_calling, args=[node]).start()
     return 200, " ".join(sorted(voters))
 
 

@@ -376,6 +376,10 @@ impl<'r> Inquiry<'r> {
     /// Waits until no node repeats the failures with which its log ends.
     fn await_end_of_retries(&mut self) -> Result<(), Halt> {
         let Some(run) = self.logs else { return Ok(()) };
+        // A node that has left is gone for good, and the others may keep calling it.
+        if self.watch.monitor.fault_kinds().contains(&FaultKind::Members) {
+            return Ok(());
+        }
         let patience = self.watch.terms.patience;
         let nodes = self.cluster.nodes().into_iter();
         let mut retries: BTreeMap<NodeId, Vec<String>> =

@@ -9,11 +9,12 @@ use systems::SystemSpec;
 
 /// The line that an interruption replaces.
 const MARK: &str = "wait steps";
-/// Stands for the time in which the other nodes go on, which is longer than an election.
-const MEANWHILE: &str = "meanwhile";
-const MEANWHILE_WITH_LEADER: [&str; 3] = [OUTAGE, "all: write y &", "wait 1s"];
-const MEANWHILE_WITHOUT: [&str; 2] = [OUTAGE, "wait 1s"];
-/// The line and the length of that time, unless a system has longer timeouts.
+/// A write during an interruption. Commit protocols get none.
+const WRITE: &str = "all: write y &";
+/// The time in which the nodes get to it.
+const AFTER_WRITE: &str = "wait 1s";
+/// The time in which the other nodes go on, which is longer than an election, and its length unless a system
+/// has longer timeouts.
 const OUTAGE: &str = "wait 3s  # The others notice it.";
 const USUAL_OUTAGE: Duration = Duration::from_secs(3);
 
@@ -22,15 +23,18 @@ const USUAL_OUTAGE: Duration = Duration::from_secs(3);
 const ALL: [(&str, &[&str]); 14] = [
     ("restart", &["kill:actor", "start actor &"]),
     ("reboot", &["crash:actor", "start actor &"]),
-    ("restart-alone", &["kill:actor", "partition:isolate:actor", "start actor &", MEANWHILE]),
-    ("crash", &["crash:actor", MEANWHILE]),
-    ("leader-crash", &["crash:old", MEANWHILE]),
+    (
+        "restart-alone",
+        &["kill:actor", "partition:isolate:actor", "start actor &", OUTAGE, WRITE, AFTER_WRITE],
+    ),
+    ("crash", &["crash:actor", OUTAGE, WRITE, AFTER_WRITE]),
+    ("leader-crash", &["crash:old", OUTAGE, WRITE, AFTER_WRITE]),
     ("all-crash", &["crash:all"]),
-    ("pause", &["pause:actor", MEANWHILE]),
-    ("slow-sync", &["disk:slow=3s:actor", MEANWHILE]),
-    ("failed-sync", &["disk:sync-errors:actor", "wait 200ms", "repair:disk", MEANWHILE]),
-    ("cut", &["partition:isolate:actor", MEANWHILE]),
-    ("depose", &["partition:isolate:old", MEANWHILE]),
+    ("pause", &["pause:actor", OUTAGE, WRITE, AFTER_WRITE]),
+    ("slow-sync", &["disk:slow=3s:actor", WRITE, OUTAGE, AFTER_WRITE]),
+    ("failed-sync", &["disk:sync-errors:actor", WRITE, AFTER_WRITE, "repair:disk", OUTAGE]),
+    ("cut", &["partition:isolate:actor", OUTAGE, WRITE, AFTER_WRITE]),
+    ("depose", &["partition:isolate:old", OUTAGE, WRITE, AFTER_WRITE]),
     ("reset", &["connection:reset:actor"]),
     ("snapshot", &["actor: snapshot -> any"]),
     ("hand-over", &["heir = one except old", "old: hand over to heir -> any"]),
@@ -54,10 +58,7 @@ pub fn find(name: &str) -> Option<Source> {
     let classic = classics::find(operation).filter(|classic| classic.has_operation())?;
     let (_, steps) = ALL.iter().find(|(known, _)| *known == interruption)?;
 
-    let meanwhile =
-        if classic.family == Family::Commit { &MEANWHILE_WITHOUT[..] } else { &MEANWHILE_WITH_LEADER };
-    let steps =
-        steps.iter().flat_map(|step| if *step == MEANWHILE { meanwhile } else { std::slice::from_ref(step) });
+    let steps = steps.iter().filter(|step| **step != WRITE || classic.family != Family::Commit);
     let mut text = String::new();
     for (index, line) in classic.text.lines().enumerate() {
         match line.strip_suffix(MARK) {
@@ -115,8 +116,8 @@ mod tests {
             let system = SystemSpec::Defined(systems::Definition::parse(&text, None).unwrap().into());
             find("write@1:slow-sync").unwrap().outlasting_timeouts_of(&system).text
         };
-        assert!(text_with("'1s'").contains("disk:slow=3s:actor\nwait 3s "));
-        assert!(text_with("'10s', '1s'").contains("disk:slow=15000ms:actor\nwait 15000ms "));
+        assert!(text_with("'1s'").contains("disk:slow=3s:actor\nall: write y &\nwait 3s "));
+        assert!(text_with("'10s', '1s'").contains("disk:slow=15000ms:actor\nall: write y &\nwait 15000ms "));
     }
 
     #[test]
