@@ -130,9 +130,15 @@ fn soak_the_next_sweep_goes_on_with_other_interruptions() {
 #[test]
 #[ignore = "soak: tries each interruption of each protocol"]
 fn soak_the_protocols_pass_all_interruptions() {
-    for (system, seeds) in
-        [("raft", 230), ("multipaxos", 40), ("zab", 50), ("two-phase", 30), ("paxos-commit", 60)]
-    {
+    let seeds = [
+        ("raft", 290),
+        ("multipaxos", 60),
+        ("zab", 70),
+        ("viewstamped", 40),
+        ("two-phase", 40),
+        ("paxos-commit", 70),
+    ];
+    for (system, seeds) in seeds {
         let project = Project::empty();
         // An operation gets that claim only if each of its interruptions has come about.
         let claim = if system == "raft" { "after any one of " } else { " interruptions " };

@@ -258,8 +258,11 @@ impl Queue {
         None
     }
 
-    /// Takes the next further run that is due.
+    /// Takes the next further run that is due. A scenario that has never run is likelier to find a bug.
     pub(super) fn take_variation(&mut self) -> Option<NumberedTest> {
+        if self.next_original < self.originals {
+            return None;
+        }
         while self.next_variation < self.due && self.errors < MAX_ERRORS && !self.combinations.is_empty() {
             let run = self.run_at(self.next_variation);
             self.next_variation += self.shards;

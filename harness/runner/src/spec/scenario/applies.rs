@@ -32,7 +32,8 @@ const KILLS: [(&str, &str); 3] =
 
 /// The scenarios in which a restarted node must help to elect a leader although it reaches only one other
 /// node.
-const RESTARTS_BEHIND_PARTITION: [&str; 3] = ["figure-8", "leader-loses-power", "long-conflict"];
+const RESTARTS_BEHIND_PARTITION: [&str; 4] =
+    ["figure-8", "leader-loses-power", "term-and-restart", "long-conflict"];
 
 impl Source {
     /// Returns a classic scenario or a variation as it suits the system. It has kills in place of its power
