@@ -119,7 +119,7 @@ fn soak_the_next_sweep_goes_on_with_other_interruptions() {
     let project = Project::empty();
     for _ in 0..2 {
         let swept = project.expect(0, "sweep two-phase --seeds 1 --jobs 1").out;
-        assert!(swept.contains("two-phase passes 12 of "), "{swept}");
+        assert!(swept.contains(" interruptions of operations: 12 were tried"), "{swept}");
     }
     let results = json_lines(&project.shell("cat store/sweep-*/results.jsonl"));
     let names =
