@@ -381,14 +381,14 @@ mod tests {
 
     #[test]
     fn only_a_raft_with_pre_vote_promises_a_stable_leader() {
-        let applies_with = |setting: &str| {
+        fn applies_with(setting: &str) -> bool {
             let set = vec![crate::spec::Setting::new(setting)];
             let spec = TestSpec { set, on: Target::sim(), ..TestSpec::new("raft") };
             classics::find("stable-leader")
                 .unwrap()
                 .check_applies(&spec, &setup::system(&spec).unwrap())
                 .is_ok()
-        };
+        }
         assert_eq!(["pre_vote=on", "pre_vote=off"].map(applies_with), [true, false]);
     }
 

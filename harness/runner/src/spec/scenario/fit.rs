@@ -15,6 +15,12 @@ use workloads::Workload;
 const WORKLOADS: [&str; 10] =
     ["register", "atomic", "set", "set-full", "set-remove", "list", "counter", "queue", "rw", "commit"];
 
+/// Returns how many calls these lines make in the background.
+fn in_background(lines: &[Line]) -> u32 {
+    let calls = lines.iter().filter(|line| line.in_background && matches!(line.step, Step::Call { .. }));
+    calls.map(|line| line.step.times()).sum()
+}
+
 impl Scenario {
     /// Returns each call with its line.
     fn calls(&self) -> impl Iterator<Item = (&Line, &Call)> {
@@ -27,11 +33,6 @@ impl Scenario {
     /// Returns how many calls can be open at one node at most: those in the background, and one more. A call
     /// that must succeed in time is also tried beside an attempt that hangs.
     pub fn open_calls(&self) -> u32 {
-        let in_background = |lines: &[Line]| -> u32 {
-            let calls =
-                lines.iter().filter(|line| line.in_background && matches!(line.step, Step::Call { .. }));
-            calls.map(|line| line.step.times()).sum()
-        };
         let in_turn = 1 + u32::from(self.calls().any(|(line, _)| line.is_eventual()));
         // An interruption may add a call. With other clients, the operation would have other steps than those
         // that were counted without it.

@@ -110,12 +110,12 @@ mod tests {
 
     #[test]
     fn an_interruption_outlasts_the_longest_timeout() {
-        let text_with = |timeouts: &str| {
+        fn text_with(timeouts: &str) -> String {
             let process = "process = [{ name = 'a', start = ['a'] }]";
             let text = format!("name = 'a'\n{process}\ncluster.timeouts = [{timeouts}]");
             let system = SystemSpec::Defined(systems::Definition::parse(&text, None).unwrap().into());
             find("write@1:slow-sync").unwrap().outlasting_timeouts_of(&system).text
-        };
+        }
         assert!(text_with("'1s'").contains("disk:slow=3s:actor\nall: write y &\nwait 3s "));
         assert!(text_with("'10s', '1s'").contains("disk:slow=15000ms:actor\nall: write y &\nwait 15000ms "));
     }
