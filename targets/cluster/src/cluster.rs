@@ -168,7 +168,8 @@ pub trait Cluster {
     }
 
     /// Sets how soon a change of the leader must be noticed. Returns how long it takes until
-    /// [`Cluster::primaries`] is up to date.
+    /// [`Cluster::primaries`] is up to date. Unless that is zero, [`ClusterEvent::Progress`] follows each
+    /// change during the watch.
     fn watch_leaders(&self, _attention: Attention) -> Duration {
         Duration::ZERO
     }

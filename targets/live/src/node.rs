@@ -694,6 +694,7 @@ impl Node {
         }
         let mut last_leads = None;
         loop {
+            let sent = self.packets_sent();
             let running =
                 self.state(|state| Some((state.process.as_ref()?.pid, state.serving.as_ref()?.control)));
             if let Some((pid, control)) = running {
@@ -716,13 +717,23 @@ impl Node {
             let leads = self.state(|state| Some(state.serving.as_ref()?.status.as_ref()?.primary));
             if std::mem::replace(&mut last_leads, leads) != leads {
                 calm.end();
+                if calm.is_watched() {
+                    // If the receiver is gone, the run is over.
+                    let _over = self.events.send(ClusterEvent::Progress);
+                }
             }
 
-            calm.await_interval(self.status_interval()).await;
+            calm.await_interval(self.status_interval(), || sent.is_some() && self.packets_sent() == sent)
+                .await;
             if self.hosts.simulation().is_some() {
                 calm.pause().await;
             }
         }
+    }
+
+    /// Returns how many packets with data the node has sent to others; `None` outside the simulator.
+    fn packets_sent(&self) -> Option<usize> {
+        self.hosts.simulation()?.packets_sent(self.id())
     }
 
     /// Limits the size of the node's log and of the log of its client programs, until the runtime ends.

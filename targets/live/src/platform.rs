@@ -315,6 +315,9 @@ pub trait Simulation {
     /// Returns the address of a node, or of the clients.
     fn address(&self, end: End) -> Ipv4Addr;
 
+    /// Returns how many packets with data a node has sent to other nodes and to the clients.
+    fn packets_sent(&self, node: NodeId) -> Option<usize>;
+
     /// Begins the fault of requests or connections with this number.
     fn tamper(&self, number: u64, rule: Rule) -> Result<(), String>;
 

@@ -108,13 +108,16 @@ impl Programs {
             return Err("it lacks `leader`, or both `commit` and `applied`".to_owned());
         }
 
-        let Administration { rules, numbers: all, asked, .. } = &mut self.administration;
+        let Administration { rules, numbers: all, asked, is_watching, .. } = &mut self.administration;
         asked.retain(|asked| *asked != node);
         if let Err(violation) =
             rules.check(node, &numbers, |node| self.names[usize::from(node.0 - 1)].clone())
         {
             self.is_violated = true;
             self.reported.push_back(ClusterEvent::Violated(violation));
+        }
+        if is_watching.get() && all.get(&node).and_then(|last| last.leader) != numbers.leader {
+            self.reported.push_back(ClusterEvent::Progress);
         }
         all.insert(node, numbers);
         Ok(())

@@ -19,6 +19,8 @@ pub const FILE: &str = "observations.json";
 
 /// The pause between two clock readings.
 const CLOCK_INTERVAL: Duration = Duration::from_millis(100);
+/// The same for simulated servers, which report their clocks no more often.
+const SIMULATED_CLOCK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What was observed of a cluster besides its clients, as in `observations.json`: leaders, terms and
 /// messages. The report page shows it.
@@ -127,7 +129,9 @@ impl Observer {
                 self.terms.push((now, *node, term));
             }
         }
-        if now >= self.clocks_read_at + CLOCK_INTERVAL {
+        let interval =
+            if linux::virtual_time::is_inside() { SIMULATED_CLOCK_INTERVAL } else { CLOCK_INTERVAL };
+        if now >= self.clocks_read_at + interval {
             for (node, numbers) in &readings.numbers {
                 if let Some(index) = numbers.progress()
                     && self.last_indexes.insert(*node, index) != Some(index)

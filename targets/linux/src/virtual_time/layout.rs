@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 /// The revision of worlds, which runs record. It must grow when a seed gives another history than before.
-pub const REVISION: u32 = 5;
+pub const REVISION: u32 = 6;
 
 /// The path of the run directory, which all machines share.
 pub const RUN: &str = "/tmp/tribunal/run";
@@ -53,7 +53,7 @@ pub struct Layout {
     /// Whether no fault will need disks that can lose data. Requests to mount them then do nothing, which
     /// saves time.
     pub has_plain_disks: bool,
-    /// The file, empty at first, in which several worlds keep the results of setups for each other.
+    /// The file, empty at first, in which several worlds keep setups and patches of code for each other.
     pub setups: Option<PathBuf>,
     /// The places to watch; `None` if no fault will wait for one.
     pub watch: Option<Watch>,

@@ -132,6 +132,9 @@ pub enum Request {
     SetFaults(Vec<((Host, Host), LinkFaults)>),
     /// Returns what links have carried: [`Answer::Traffic`].
     Traffic(Vec<(Host, Host)>),
+    /// Returns how many packets with data a machine has sent to others, apart from the controller's own
+    /// requests: [`Answer::Count`].
+    PacketsSent(Host),
     /// Returns the oldest recorded packets that were not returned yet: [`Answer::Packets`].
     TakePackets,
     /// Returns how long ago a node's data last reached the clients: [`Answer::Ago`].

@@ -232,7 +232,8 @@ async fn watch(
             return Ok(since);
         }
         // Poll less often the longer the links have been watched.
-        watched.pause((watched.0 / 20).clamp(Duration::from_millis(10), SLOWEST_POLL)).await;
+        let until_effect = (watched.0 / 4).clamp(Duration::from_millis(10), SLOWEST_POLL);
+        watched.pause(if first_effect.is_some() { SETTLING_TIME } else { until_effect }).await;
     }
 }
 

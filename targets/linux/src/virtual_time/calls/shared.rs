@@ -89,6 +89,9 @@ impl Shared {
             Request::Traffic(links) => {
                 Answer::Traffic(links.into_iter().map(|ends| network.counts(ends)).collect())
             }
+            Request::PacketsSent(host) => {
+                Answer::Count(network.packets_sent.get(&host).copied().unwrap_or(0))
+            }
             Request::Services => Answer::Services(network.services.values().cloned().collect()),
             Request::LastData => {
                 Answer::Ago(network.last_data.map(|then| Duration::from_nanos(network.now - then)))

@@ -65,6 +65,8 @@ pub struct Network {
     pub recorder: Option<Recorder>,
     /// The traffic by caller, server and port.
     pub services: BTreeMap<(Host, Host, u16), ServiceTraffic>,
+    /// The number of packets with data that each machine has put on its links.
+    pub packets_sent: BTreeMap<Host, usize>,
     /// When data of a node last reached the clients.
     pub last_data: Option<u64>,
     /// Where the ports of the controller's loopback address lead that containers have published.
@@ -158,6 +160,7 @@ impl Network {
     pub fn new(control_port: u16, rng: Rng) -> io::Result<Network> {
         Ok(Network {
             now: 0,
+            packets_sent: BTreeMap::new(),
             last_data: None,
             published: BTreeMap::new(),
             fixed: Vec::new(),
@@ -407,6 +410,7 @@ impl Network {
             return self.plan(links::unaffected_arrival(host == receiver, self.now), Event::Arrival(packet));
         }
 
+        *self.packets_sent.entry(host).or_default() += usize::from(size > 0);
         self.count(&packet, size as u64);
         let traced = packet.traced(self);
         let departure = match (&mut self.busy_polls, &packet.body) {

@@ -158,6 +158,10 @@ impl Simulation for Machines {
         address_of(host_of(end))
     }
 
+    fn packets_sent(&self, node: NodeId) -> Option<usize> {
+        if let Ok(Answer::Count(count)) = Request::PacketsSent(node.0).send() { Some(count) } else { None }
+    }
+
     fn tamper(&self, number: u64, rule: Rule) -> Result<(), String> {
         Request::Tamper(number, rule).send().map(drop)
     }

@@ -1,7 +1,7 @@
 //! The names that a scenario gives to nodes.
 
 use super::{LOOK_INTERVAL, Poll};
-use crate::run::engine::State;
+use crate::run::engine::{POLL_INTERVAL, State};
 use crate::spec::scenario::{ALL, Nodes, Pick};
 use cluster::{Attention, Roles};
 use history::wording::{joined, listed};
@@ -12,13 +12,22 @@ pub struct Names<'r> {
     roles: &'r Roles,
     /// The nodes of each name that the scenario has given, and of each zone.
     pub given: BTreeMap<String, Vec<NodeId>>,
-    /// From when on the cluster knows its present leaders, and how closely it watches them.
-    watch: Option<(Time, Attention)>,
+    watch: Option<Watch>,
     /// Whether the last look for a leader has found none at first.
     pub has_waited: bool,
     /// The names in the order in which they were first given, each with its node. That is `None` if the name
     /// has stood for several.
     order: Vec<(String, Option<NodeId>)>,
+}
+
+/// How the cluster watches its leaders.
+#[derive(Clone, Copy)]
+struct Watch {
+    attention: Attention,
+    /// From when on it knows the present ones.
+    fresh_at: Time,
+    /// Whether an event follows each change.
+    has_events: bool,
 }
 
 impl<'r> Names<'r> {
@@ -87,7 +96,7 @@ impl<'r> Names<'r> {
             Pick::One => nodes = rng.pick(&nodes).copied().into_iter().collect(),
             Pick::Leader => match self.leader_among(&nodes, Attention::AtOnce, now, state) {
                 Some(leader) => nodes = vec![leader],
-                None => return Poll::Waiting(now + LOOK_INTERVAL, "there was no such leader"),
+                None => return Poll::Waiting(self.next_look(now), "there was no such leader"),
             },
         }
         self.set(name, nodes);
@@ -129,17 +138,27 @@ impl<'r> Names<'r> {
         now: Time,
         state: &State<'_>,
     ) -> Option<Vec<NodeId>> {
-        if self.watch.is_none_or(|(_, present)| present < attention) {
-            self.watch = Some((now + state.cluster.watch_leaders(attention), attention));
+        if self.watch.is_none_or(|watch| watch.attention < attention) {
+            let lag = state.cluster.watch_leaders(attention);
+            self.watch = Some(Watch { attention, fresh_at: now + lag, has_events: !lag.is_zero() });
             self.has_waited = false;
         }
-        if self.watch.is_some_and(|(fresh_at, _)| now < fresh_at) {
+        if self.watch.is_some_and(|watch| now < watch.fresh_at) {
             return None;
         }
 
         let mut leaders = state.cluster.primaries();
         leaders.retain(|leader| nodes.contains(leader));
         Some(leaders)
+    }
+
+    /// Returns when to look again for a leader, unless an event comes first.
+    pub fn next_look(&self, now: Time) -> Time {
+        match self.watch {
+            Some(watch) if now < watch.fresh_at => watch.fresh_at,
+            Some(watch) if watch.has_events => now + POLL_INTERVAL,
+            _ => now + LOOK_INTERVAL,
+        }
     }
 
     /// Says which nodes lead. If none does, it adds what the probes of the nodes have got.

@@ -200,7 +200,11 @@ impl<'r> Task<'r> {
             return Ok(Err(if has_command { deadline.min(next) } else { next }));
         }
         if now < deadline {
-            return Ok(Err(deadline.min(if lacking.is_some() { now + LOOK_INTERVAL } else { due })));
+            return Ok(Err(deadline.min(match lacking.as_deref() {
+                Some(NO_LEADER) => attempts.names.next_look(now),
+                Some(_) => now + LOOK_INTERVAL,
+                None => due,
+            })));
         }
         let limit = times.limit;
         Ok(Ok(match self.missed.take() {
