@@ -38,7 +38,7 @@ mod test;
 mod trial_client;
 mod up;
 
-use args::commands::{self, MaelstromCommand};
+use args::commands::{self, Helper, MaelstromCommand};
 use args::{Command, WardenArgs, typed};
 use exit::Exit;
 use linux::process::Process;
@@ -114,9 +114,9 @@ fn run(command: Command) -> ExitCode {
         Command::Fault(args) => return up::fault(&args),
         Command::Machine => return vm::run_guest(),
         Command::Agent(args) => return agent::run(&args),
-        Command::Warden(args) => return watch(args),
-        Command::Supervise(args) => return systems::supervisor::supervise(&args),
-        Command::Unit(args) => return systems::supervisor::run_unit(&args),
+        Command::Helper(Helper::Warden(args)) => return watch(args),
+        Command::Helper(Helper::Supervise(args)) => return systems::supervisor::supervise(&args),
+        Command::Helper(Helper::Unit(args)) => return systems::supervisor::run_unit(&args),
         Command::Node(args) => return node(*args),
     };
     terminal::conclude(ended).into()

@@ -10,7 +10,7 @@ use history::wording::joined;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// How long a connection or a response may take.
@@ -123,30 +123,21 @@ impl Probe {
     /// # Errors
     /// If the check fails: the reason.
     pub fn check(&self, variables: &Variables) -> Result<(), String> {
-        let expected = self.contains.as_ref().map(|text| variables.render(text)).transpose()?;
-        let answer = self.answer_with(variables, expected.as_deref())?;
-        let Some(expected) = expected else { return Ok(()) };
-        if answer.contains(&expected) {
-            return Ok(());
-        }
-        let answer: String = answer.trim().chars().take(200).collect();
-        Err(format!("the response does not contain {expected:?}: {answer:?}"))
+        self.for_node(variables)?.answer().map(drop)
     }
 
-    /// Returns the response, or the output of the command.
-    pub(crate) fn answer(&self, variables: &Variables) -> Result<String, String> {
-        self.answer_with(variables, None)
-    }
-
-    fn answer_with(&self, variables: &Variables, expected: Option<&str>) -> Result<String, String> {
-        match (&self.tcp, &self.http, &self.command) {
-            (Some(port), None, None) => self.query_port(port, variables, expected),
-            (None, Some(url), None) => fetch_page(&variables.render(url)?, &self.status),
+    /// Returns the probe of the node with these variables.
+    pub(crate) fn for_node(&self, variables: &Variables) -> Result<NodeProbe, String> {
+        let render = |text: &Option<String>| text.as_ref().map(|text| variables.render(text)).transpose();
+        let source = match (&self.tcp, &self.http, &self.command) {
+            (Some(port), None, None) => Source::Port(port_address(port, variables)?, render(&self.send)?),
+            (None, Some(url), None) => Source::Page(variables.render(url)?, self.status.clone()),
             (None, None, Some(command)) => {
-                run(&variables.render_all(command)?, &variables.home, COMMAND_TIMEOUT)
+                Source::Command(variables.render_all(command)?, variables.home.clone())
             }
-            _ => Err(KINDS.to_owned()),
-        }
+            _ => return Err(KINDS.to_owned()),
+        };
+        Ok(NodeProbe { source, expected: render(&self.contains)? })
     }
 
     /// Returns the command or the URL with the variables of a node, for an error; `None` for a TCP probe.
@@ -157,21 +148,47 @@ impl Probe {
         let words = variables.render_all(self.command.as_ref()?).ok()?;
         Some(command::shown(&words, &variables.home))
     }
+}
 
-    /// Connects to a port, and sends the text `send`, if there is one. Returns the response, which is
-    /// complete as soon as it contains `expected`; if that is `None`, any response will do.
-    fn query_port(
-        &self,
-        port: &str,
-        variables: &Variables,
-        expected: Option<&str>,
-    ) -> Result<String, String> {
-        let address = port_address(port, variables)?;
-        let stream = connect(&address)?;
-        let Some(request) = &self.send else { return Ok(String::new()) };
-        let request = variables.render(request)?;
-        let answer =
-            exchange(stream, &request, |answer| expected.is_none_or(|expected| answer.contains(expected)))?;
+/// A [`Probe`] with the values of one node in place of its variables.
+pub(crate) struct NodeProbe {
+    source: Source,
+    expected: Option<String>,
+}
+
+enum Source {
+    /// An address, and the text to send there.
+    Port(SocketAddr, Option<String>),
+    /// A URL, and the statuses that are accepted.
+    Page(String, Vec<u16>),
+    /// The words of a command, and its directory.
+    Command(Vec<String>, PathBuf),
+}
+
+impl NodeProbe {
+    /// Returns the response, or the output of the command, if that has the expected text.
+    pub fn answer(&self) -> Result<String, String> {
+        let answer = match &self.source {
+            Source::Port(address, request) => self.query_port(address, request.as_deref())?,
+            Source::Page(url, statuses) => fetch_page(url, statuses)?,
+            Source::Command(words, directory) => run(words, directory, COMMAND_TIMEOUT)?,
+        };
+        match &self.expected {
+            Some(expected) if !answer.contains(expected) => {
+                let answer: String = answer.trim().chars().take(200).collect();
+                Err(format!("the response does not contain {expected:?}: {answer:?}"))
+            }
+            _ => Ok(answer),
+        }
+    }
+
+    /// Connects to a port, and sends the request, if there is one. Returns the response, which is complete as
+    /// soon as it contains the expected text.
+    fn query_port(&self, address: &SocketAddr, request: Option<&str>) -> Result<String, String> {
+        let stream = connect(address)?;
+        let Some(request) = request else { return Ok(String::new()) };
+        let expected = self.expected.as_deref().unwrap_or_default();
+        let answer = exchange(stream, request, |answer| answer.contains(expected))?;
         if answer.is_empty() { Err(format!("{address} did not respond")) } else { Ok(answer) }
     }
 }

@@ -1,7 +1,7 @@
 //! The section `[status]` of a definition, which maps a status page or a line of a log to the numbers of a
 //! node.
 
-use crate::probe::Probe;
+use crate::probe::{NodeProbe, Probe};
 use crate::variables::{Variables, environment};
 use cluster::{Numbers, StatusLines};
 use history::suggest;
@@ -11,6 +11,7 @@ use regex::Regex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 /// The section `[status]`. It has exactly one of `http`, `tcp`, `command` and `log`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -51,8 +52,13 @@ pub struct Probes {
 /// Turns a text into numbers.
 struct Mapping {
     pattern: Option<Regex>,
-    fields: BTreeMap<String, String>,
-    environment: minijinja::Environment<'static>,
+    fields: Vec<Field>,
+}
+
+struct Field {
+    name: String,
+    text: String,
+    expression: minijinja::Expression<'static, 'static>,
 }
 
 impl StatusDefinition {
@@ -80,9 +86,16 @@ impl StatusDefinition {
     }
 
     fn mapping(&self) -> Result<Mapping, String> {
+        static ENVIRONMENT: LazyLock<minijinja::Environment<'static>> = LazyLock::new(environment);
         let pattern = self.log.as_ref().or(self.pattern.as_ref()).map(|pattern| Regex::new(pattern));
         let pattern = pattern.transpose().map_err(|error| error.to_string())?;
-        Ok(Mapping { pattern, fields: self.fields.clone(), environment: environment() })
+        let mut fields = Vec::new();
+        for (name, text) in self.fields.clone() {
+            let expression = ENVIRONMENT.compile_expression_owned(text.clone());
+            let expression = expression.map_err(|error| format!("{name}: {error}"))?;
+            fields.push(Field { name, text, expression });
+        }
+        Ok(Mapping { pattern, fields })
     }
 
     /// Checks that it is complete, and that its templates can be rendered with these variables.
@@ -113,14 +126,7 @@ impl StatusDefinition {
                 "`digest` and `members` are compared at equal indexes, so they need `applied`".to_owned()
             );
         }
-        let mapping = self.mapping()?;
-        for (field, expression) in &self.fields {
-            mapping
-                .environment
-                .compile_expression(expression)
-                .map_err(|error| format!("{field}: {error}"))?;
-        }
-        Ok(())
+        self.mapping().map(drop)
     }
 }
 
@@ -145,15 +151,11 @@ impl Mapping {
     fn evaluate(&self, text: &str) -> Result<Numbers, String> {
         let names = minijinja::Value::from(Serde(self.names(text)?));
         let mut numbers = Numbers::default();
-        for (field, expression) in &self.fields {
-            let value = self
-                .environment
-                .compile_expression(expression)
-                .and_then(|compiled| compiled.eval(names.clone()));
-            let value = value.ok().filter(|value| !value.is_undefined());
-            let value = value.ok_or_else(|| format!("it has no `{expression}` for `{field}`"))?;
+        for Field { name, text, expression } in &self.fields {
+            let value = expression.eval(names.clone()).ok().filter(|value| !value.is_undefined());
+            let value = value.ok_or_else(|| format!("it has no `{text}` for `{name}`"))?;
             if !value.is_none() {
-                numbers.set(field, &serde_json::to_value(value).map_err(|error| error.to_string())?)?;
+                numbers.set(name, &serde_json::to_value(value).map_err(|error| error.to_string())?)?;
             }
         }
         Ok(numbers)
@@ -180,18 +182,22 @@ impl Probes {
 
     /// Returns a function that runs the probes on the node with these variables.
     pub(crate) fn reader(self, variables: Variables) -> impl Fn() -> Reading + Send {
-        let status = self.status.and_then(|status| Some((status.probe()?, status.mapping().ok()?)));
+        let status = self
+            .status
+            .and_then(|status| Some((status.probe()?.for_node(&variables), status.mapping().ok()?)));
+        let leader = self.leader.map(|probe| probe.for_node(&variables));
+        let answer_of = |probe: &Result<NodeProbe, String>| probe.as_ref().map_err(String::clone)?.answer();
         move || {
             let mut reading = Reading::default();
             if let Some((probe, mapping)) = &status {
-                match probe.answer(&variables).and_then(|answer| mapping.apply(&answer)) {
+                match answer_of(probe).and_then(|answer| mapping.apply(&answer)) {
                     Ok(numbers) => reading.numbers = numbers,
                     Err(why) => reading.refusal = Some(why),
                 }
                 reading.leads = reading.numbers.leader == Some(true);
             }
-            if let Some(probe) = &self.leader {
-                let checked = probe.check(&variables);
+            if let Some(probe) = &leader {
+                let checked = answer_of(probe);
                 reading.leads = checked.is_ok();
                 reading.refusal = reading.refusal.or(checked.err());
             }

@@ -100,16 +100,8 @@ pub enum Command {
         /// Directory for the files
         directory: PathBuf,
     },
-    /// Run the processes of one node of a defined system (started by `test`)
-    #[command(hide = true)]
-    Supervise(systems::supervisor::SuperviseArgs),
-    /// Start a systemd unit, copy its log to standard output and exit when the unit ends (started by
-    /// `supervise`)
-    #[command(hide = true)]
-    Unit(systems::supervisor::UnitArgs),
-    /// Wait for the process of `test` to exit and remove what it leaves behind (started by `test`)
-    #[command(hide = true)]
-    Warden(WardenArgs),
+    #[command(flatten)]
+    Helper(Helper),
     /// Start a system, print its addresses, and keep it running for `tribunal fault` until Ctrl-C
     Up(Box<TestArgs>),
     /// Run a test once for each request that it causes between services and each way in which that can fail
@@ -127,6 +119,22 @@ pub enum Command {
         #[command(subcommand)]
         command: MaelstromCommand,
     },
+}
+
+// The commands that a run starts for itself. Each would spend half of its start on building the options of
+// all others. A doc comment would replace the description of the program.
+#[derive(Debug, Subcommand)]
+pub enum Helper {
+    /// Run the processes of one node of a defined system (started by `test`)
+    #[command(hide = true)]
+    Supervise(systems::supervisor::SuperviseArgs),
+    /// Start a systemd unit, copy its log to standard output and exit when the unit ends (started by
+    /// `supervise`)
+    #[command(hide = true)]
+    Unit(systems::supervisor::UnitArgs),
+    /// Wait for the process of `test` to exit and remove what it leaves behind (started by `test`)
+    #[command(hide = true)]
+    Warden(WardenArgs),
 }
 
 // A doc comment here or on the variant would replace the description in the help.
@@ -186,7 +194,10 @@ pub fn command() -> clap::Command {
 /// If they are invalid, or request help or the version.
 pub fn parse(words: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Command, clap::Error> {
     let words: Vec<OsString> = words.into_iter().map(Into::into).collect();
-    let matches = command()
+    let is_helper = words.get(1).and_then(|word| word.to_str()).is_some_and(Helper::has_subcommand);
+    let program =
+        if is_helper { Helper::augment_subcommands(clap::Command::new("tribunal")) } else { command() };
+    let matches = program
         .try_get_matches_from(&words)
         .map_err(with_public_hint)
         .map_err(|error| with_hints_for_option(error, &words))?;

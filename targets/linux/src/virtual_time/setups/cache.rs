@@ -1,10 +1,12 @@
-//! The file in which the runs of one sweep or shrink keep the records of setups for each other.
+//! The file in which the runs of one sweep or shrink keep the records of setups for each other, and the
+//! patches that they have found in programs.
 //!
 //! It only grows. Each record has a head of three numbers, then JSON, then the data of its files. The head is
 //! written last, so readers need no lock, and a writer may be killed.
 #![expect(unsafe_code, reason = "fcntl(2) with F_OFD_SETLK")]
 
 use super::record::Record;
+use crate::virtual_time::trace::instructions::Searched;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
@@ -15,6 +17,9 @@ use std::path::Path;
 const HEAD: usize = 24;
 /// The size from which on nothing is added. A setup may depend on a setting that each seed draws anew.
 const LARGEST: u64 = 1 << 30;
+
+/// The key of the patches. Each such record replaces those before it.
+const PATCHES: u64 = 0;
 
 #[derive(Debug)]
 pub struct Cache(File);
@@ -78,12 +83,29 @@ impl Cache {
         is_refused && io::Error::last_os_error().kind() == io::ErrorKind::WouldBlock
     }
 
+    pub fn patches(&self) -> Searched {
+        let last = self.places().filter(|place| place.key == PATCHES).last();
+        let text = last.and_then(|place| self.read(place.text, place.data)).unwrap_or_default();
+        serde_json::from_slice(&text).unwrap_or_default()
+    }
+
+    /// Stores the patches, unless it has those of as many files.
+    pub fn add_patches(self, searched: &Searched) -> io::Result<()> {
+        if searched.len() <= self.patches().len() {
+            return Ok(());
+        }
+        self.append(PATCHES, &serde_json::to_vec(searched)?, &[])
+    }
+
     pub fn add(self, key: u64, record: &Record) -> io::Result<()> {
+        let data = record.result.as_ref().map_or(&[][..], |made| &made.files.data);
+        self.append(key, &serde_json::to_vec(record)?, data)
+    }
+
+    fn append(self, key: u64, text: &[u8], data: &[u8]) -> io::Result<()> {
         /// Each run compares so many records of one key with its node, at most.
         const MOST_VARIANTS: usize = 32;
 
-        let text = serde_json::to_vec(record)?;
-        let data = record.result.as_ref().map_or(&[][..], |made| &made.files.data);
         while let Err(error) = self.0.lock() {
             if error.kind() != io::ErrorKind::Interrupted {
                 return Err(error);
@@ -97,7 +119,7 @@ impl Cache {
             return Ok(());
         }
         self.0.set_len(begin)?;
-        self.0.write_all_at(&text, begin + HEAD as u64)?;
+        self.0.write_all_at(text, begin + HEAD as u64)?;
         self.0.write_all_at(data, middle)?;
         self.0.write_all_at(
             [key, middle, middle + data.len() as u64].map(u64::to_ne_bytes).as_flattened(),

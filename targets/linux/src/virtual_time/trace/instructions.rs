@@ -45,9 +45,11 @@ const CONTEXT: usize = 256;
 /// An offset in a file, and the bytes that are put there.
 type Patch = (u64, Vec<u8>);
 
-/// The patches of each file that was searched, by its inode, length and `ctime`. Each node maps the same
-/// files at each start.
-static SEARCHED: Mutex<BTreeMap<[u64; 4], Vec<Patch>>> = Mutex::new(BTreeMap::new());
+/// The patches of each file that was searched, by its inode, length and `ctime`.
+pub type Searched = BTreeMap<String, Vec<Patch>>;
+
+/// Each node maps the same files at each start, and each run of a sweep does so too.
+pub static SEARCHED: Mutex<Searched> = Mutex::new(BTreeMap::new());
 
 /// Puts breakpoints into the code of a program that was just executed, and into that of its loader.
 pub fn prepare_program(tracee: Tracee) {
@@ -66,7 +68,7 @@ pub fn prepare_program(tracee: Tracee) {
 /// Puts breakpoints into code that is mapped privately, from this offset of a file.
 pub fn prepare(tracee: Tracee, range: Range<u64>, offset: u64, file: &File) {
     let Ok(status) = file.metadata() else { return };
-    let key = [status.ino(), status.len(), status.ctime() as u64, status.ctime_nsec() as u64];
+    let key = format!("{} {} {}.{}", status.ino(), status.len(), status.ctime(), status.ctime_nsec());
     let mut searched = SEARCHED.lock();
 
     for (position, bytes) in searched.entry(key).or_insert_with(|| search_file(file, status.len())) {

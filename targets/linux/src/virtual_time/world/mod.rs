@@ -21,9 +21,11 @@ use super::profile::Profile;
 use super::recorder::Recorder;
 use super::recording::Recording;
 use super::schedule::order::Delays;
+use super::setups::cache::Cache;
 use super::setups::record::Record;
 use super::storage::OutsideFiles;
 use super::trace::counter_mode::FaultingCounter;
+use super::trace::instructions::SEARCHED;
 use super::trace::launch::Interior;
 use super::trace::node_view::Installation;
 use super::trace::tracee::Tracee;
@@ -134,6 +136,9 @@ impl World {
                 .map_err(|error| format!("cannot write the hook for Python: {error}"))?;
         }
         let mut world = World::new(layout, CONTROLLER, Supervisor::new()?, rng)?;
+        if let Some(cache) = world.cache() {
+            SEARCHED.lock().extend(cache.patches());
+        }
         world.shared.borrow_mut().places = Places::new(world.layout.watch.clone());
         world.start_program(CONTROLLER, "controller".to_owned(), None, command, Vec::new())?;
         world.shared.borrow_mut().network.add_containers(&world.layout.containers);
@@ -146,6 +151,11 @@ impl World {
             world.layout.watch.as_ref().map_or(0, |watch| watch.kill_at_first_start);
         world.start_bystanders()?;
         Ok(world)
+    }
+
+    /// Opens the file that this world shares with the others of its command, if there is one.
+    fn cache(&self) -> Option<Cache> {
+        Cache::open(self.layout.setups.as_deref()?).ok()
     }
 
     /// Starts the containers that the controller does not know.
@@ -300,6 +310,7 @@ impl World {
             }
 
             if let Some(status) = self.hosts[&self.main].exit {
+                let _searched_again = self.cache().map(|cache| cache.add_patches(&SEARCHED.lock()));
                 return Ok(Some(ExitStatus::from_raw(status)));
             }
         }

@@ -75,9 +75,9 @@ impl World {
             return Some(Answer::NotSetUp);
         }
 
-        let Layout { project, shared, epoch, setups, .. } = &self.layout;
+        let Layout { project, shared, epoch, .. } = &self.layout;
         let key = hash((host, &setup, project, shared, epoch));
-        let cache = setups.as_deref().and_then(|path| Cache::open(path).ok());
+        let cache = self.cache();
         self.pending_setup = Some(PendingSetup { host, thread, setup, waited, key, cache, rehearsal: None });
         None
     }
