@@ -30,7 +30,7 @@ impl Part {
     /// Returns its share of the time. The parts that come to an end get the most.
     fn weight(self) -> f64 {
         match self {
-            Part::Promises => 18.0,
+            Part::Promises => 36.0,
             Part::Requests => 9.0,
             Part::Interruptions => 6.0,
             Part::Seeds | Part::Search => 3.0,
@@ -138,9 +138,9 @@ mod tests {
 
     #[test]
     fn promises_come_first_and_do_not_starve_the_seeds() {
-        let runs = order(&[(Part::Promises, 50), (Part::Seeds, 10)], 48);
-        assert_eq!(runs.iter().position(|part| *part == Part::Seeds), Some(24));
-        assert!(runs[24..].iter().filter(|part| **part == Part::Seeds).count() > 16, "{runs:?}");
+        let runs = order(&[(Part::Promises, 50), (Part::Seeds, 10)], 72);
+        assert_eq!(runs.iter().position(|part| *part == Part::Seeds), Some(48));
+        assert!(runs[48..].iter().filter(|part| **part == Part::Seeds).count() > 16, "{runs:?}");
     }
 
     #[test]
