@@ -139,3 +139,18 @@ fn a_sweep_of_a_server_finds_a_classic_mistake_with_its_scenarios() {
     let command = said.lines().find_map(|line| line.strip_prefix("  reproduce:  tribunal ")).unwrap();
     project.expect(1, command);
 }
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and a C compiler"]
+fn a_server_that_never_syncs_passes_where_a_slow_disk_only_helps_a_kill() {
+    let project = Project::raft_in_c();
+    project.write("no-sync.c", "int fsync(int file) { return 0; }");
+    project.shell("cc -shared no-sync.c -o no-sync.so");
+    project.replace("raft.toml", "ports = ", "env = { LD_PRELOAD = \"./no-sync.so\" }\nports = ");
+    let test = "test raft.toml --on sim --seed 1 --scenario";
+    project.expect(1, &format!("{test} followers-lose-power"));
+
+    project.replace("raft.toml", "\"crash\", ", "");
+    project.expect(0, &format!("{test} followers-lose-power"));
+    project.run(&format!("{test} catch-up@1:slow-sync")).assert_out(2, &["disk never took effect"]);
+}

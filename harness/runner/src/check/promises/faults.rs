@@ -8,7 +8,7 @@ use super::demands::{Choice, Demands};
 use super::{DataAcross, measures};
 use checkers::coverage::ended_early;
 use checkers::{FaultSpan, Report, own_model};
-use history::{CallName, Event, FaultKind, History, Injection, NodeId, Phase, Trigger};
+use history::{CallName, DiskFault, Event, Fault, FaultKind, History, Injection, NodeId, Phase, Trigger};
 use std::collections::{BTreeMap, BTreeSet};
 
 const LUCKY: &str = "a torn power cut has kept the unsynced data by luck; use crash:lost, which keeps none";
@@ -74,6 +74,23 @@ pub fn variants_without_effect(spans: &[FaultSpan<'_>], demands: &Demands) -> BT
         }
     }
     lacking
+}
+
+/// Returns whether a scenario has slowed syncs only so that its kills or power cuts meet one. A system that
+/// never syncs needs no such help.
+pub fn is_only_an_aid(kind: &str, spans: &[FaultSpan<'_>], demands: &Demands) -> bool {
+    let mut of_kind = spans.iter().filter(|span| span.fault.kind().name() == kind).peekable();
+    demands.choice == Choice::Scenario
+        && of_kind.peek().is_some()
+        && of_kind.all(|span| slows_syncs_for_a_stop(span, spans))
+}
+
+fn slows_syncs_for_a_stop(span: &FaultSpan<'_>, all: &[FaultSpan<'_>]) -> bool {
+    let in_force = span.requested_at..span.ended.map_or(usize::MAX, |(repair, _)| repair);
+    let mut meanwhile =
+        all.iter().filter(|other| other.is_installed() && in_force.contains(&other.requested_at));
+    matches!(span.fault, Fault::Sicken { illness: DiskFault::SlowSyncs { .. }, .. })
+        && meanwhile.any(|other| matches!(other.fault.kind(), FaultKind::Kill | FaultKind::Crash))
 }
 
 fn is_lucky(span: &FaultSpan<'_>) -> bool {

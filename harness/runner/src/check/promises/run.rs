@@ -154,7 +154,9 @@ fn of_faults(
     let mut promises = Promises::default();
     for kind in kinds {
         let is_planned = demands.faults.iter().any(|planned| planned == kind);
-        let is_promised = is_planned && matches!(demands.choice, Choice::User | Choice::Scenario);
+        let is_promised = is_planned
+            && matches!(demands.choice, Choice::User | Choice::Scenario)
+            && !faults::is_only_an_aid(kind, spans, demands);
         let found = match evidence.get(kind) {
             None => Err(faults::why_without_effect(history, spans, kind, demands.choice)),
             Some(Err(_))

@@ -35,6 +35,10 @@ const KILLS: [(&str, &str); 3] =
 const RESTARTS_BEHIND_PARTITION: [&str; 4] =
     ["figure-8", "leader-loses-power", "term-and-restart", "long-conflict"];
 
+/// The scenarios in which a node lacks entries of the others' snapshots.
+const AIMED_AT_TRANSFERS: [&str; 4] =
+    ["catch-up-by-snapshot", "old-leader-gets-snapshot", "join-by-snapshot", "snapshot-edge"];
+
 impl Source {
     /// Returns a classic scenario or a variation as it suits the system. It has kills in place of its power
     /// cuts if the system promises to survive only those. Returns any other scenario unchanged.
@@ -158,6 +162,12 @@ impl Classic {
         let judges_reads = ["register", "atomic", "set-full"].iter().any(|name| has_guarantee(system, name));
         if !judges_reads && has_guarantee(system, "set") && self.text.contains(": read ") {
             return Some(("stale reads", "the system has no guarantee for the workload set-full"));
+        }
+        if matches!(system, SystemSpec::Defined(_)) && AIMED_AT_TRANSFERS.contains(&self.name) {
+            return Some((
+                "that a snapshot was sent",
+                "a server may keep the entries behind it, and send those",
+            ));
         }
         None
     }
