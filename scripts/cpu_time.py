@@ -1,9 +1,11 @@
 """Counts the CPU time of the processes that a benchmark starts, also of those for which no parent waits. It needs root."""
 
 import contextlib
+import shutil
+import subprocess
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 
@@ -28,3 +30,20 @@ def own_cgroup() -> Iterator[Path]:
 
 def cpu_seconds(group: Path) -> float:
     return int((group / "cpu.stat").read_text().partition("usage_usec ")[2].split()[0]) / 1e6
+
+
+def measure(command: Sequence[str | Path], directory: str | Path) -> tuple[float, subprocess.CompletedProcess[str]]:
+    """Runs a command in a directory, and returns its CPU seconds and how it has ended."""
+    with own_cgroup() as group:
+        ended = subprocess.run(command, cwd=directory, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+        return cpu_seconds(group), ended
+
+
+@contextlib.contextmanager
+def example_servers() -> Iterator[Path]:
+    """Builds the two servers with classic mistakes in a temporary directory."""
+    with tempfile.TemporaryDirectory() as directory:
+        shutil.copytree(Path(__file__).parent.parent / "targets/systems/examples/mistakes", directory, dirs_exist_ok=True)
+        for server in ["raft", "commit"]:
+            subprocess.run(f"cc -g -O2 {server}/*.c runtime/*.c -o {server}/server", shell=True, cwd=directory, check=True)
+        yield Path(directory)
