@@ -128,16 +128,17 @@ impl Probe {
 
     /// Returns the probe of the node with these variables.
     pub(crate) fn for_node(&self, variables: &Variables) -> Result<NodeProbe, String> {
-        let render = |text: &Option<String>| text.as_ref().map(|text| variables.render(text)).transpose();
+        let send = self.send.as_ref().map(|text| variables.render(text)).transpose()?;
+        let expected = self.contains.as_ref().map(|text| variables.render(text)).transpose()?;
         let source = match (&self.tcp, &self.http, &self.command) {
-            (Some(port), None, None) => Source::Port(port_address(port, variables)?, render(&self.send)?),
+            (Some(port), None, None) => Source::Port(port_address(port, variables)?, send),
             (None, Some(url), None) => Source::Page(variables.render(url)?, self.status.clone()),
             (None, None, Some(command)) => {
                 Source::Command(variables.render_all(command)?, variables.home.clone())
             }
             _ => return Err(KINDS.to_owned()),
         };
-        Ok(NodeProbe { source, expected: render(&self.contains)? })
+        Ok(NodeProbe { source, expected })
     }
 
     /// Returns the command or the URL with the variables of a node, for an error; `None` for a TCP probe.

@@ -166,6 +166,10 @@ impl Mapping {
     }
 }
 
+fn answer_of(probe: &Result<NodeProbe, String>) -> Result<String, String> {
+    probe.as_ref().map_err(String::clone)?.answer()
+}
+
 impl Probes {
     fn all(&self) -> impl Iterator<Item = Probe> {
         self.leader.clone().into_iter().chain(self.status.as_ref().and_then(StatusDefinition::probe))
@@ -186,7 +190,6 @@ impl Probes {
             .status
             .and_then(|status| Some((status.probe()?.for_node(&variables), status.mapping().ok()?)));
         let leader = self.leader.map(|probe| probe.for_node(&variables));
-        let answer_of = |probe: &Result<NodeProbe, String>| probe.as_ref().map_err(String::clone)?.answer();
         move || {
             let mut reading = Reading::default();
             if let Some((probe, mapping)) = &status {
