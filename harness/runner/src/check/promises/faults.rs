@@ -77,19 +77,20 @@ pub fn variants_without_effect(spans: &[FaultSpan<'_>], demands: &Demands) -> BT
 }
 
 /// Returns whether a scenario has slowed syncs only so that its kills or power cuts meet one. A system that
-/// never syncs needs no such help.
-pub fn is_only_an_aid(kind: &str, spans: &[FaultSpan<'_>], demands: &Demands) -> bool {
+/// acknowledges writes without a sync needs no such help.
+pub fn is_only_an_aid(kind: &str, history: &History, spans: &[FaultSpan<'_>], demands: &Demands) -> bool {
     let mut of_kind = spans.iter().filter(|span| span.fault.kind().name() == kind).peekable();
     demands.choice == Choice::Scenario
         && of_kind.peek().is_some()
-        && of_kind.all(|span| slows_syncs_for_a_stop(span, spans))
+        && of_kind.all(|span| slows_syncs_for_a_stop(span, history, spans))
 }
 
-fn slows_syncs_for_a_stop(span: &FaultSpan<'_>, all: &[FaultSpan<'_>]) -> bool {
+fn slows_syncs_for_a_stop(span: &FaultSpan<'_>, history: &History, all: &[FaultSpan<'_>]) -> bool {
     let in_force = span.requested_at..span.ended.map_or(usize::MAX, |(repair, _)| repair);
     let mut meanwhile =
         all.iter().filter(|other| other.is_installed() && in_force.contains(&other.requested_at));
     matches!(span.fault, Fault::Sicken { illness: DiskFault::SlowSyncs { .. }, .. })
+        && history.ops().any(|op| op.outcome.is_ok() && !op.call.is_read() && in_force.contains(&op.invoked))
         && meanwhile.any(|other| matches!(other.fault.kind(), FaultKind::Kill | FaultKind::Crash))
 }
 

@@ -156,7 +156,7 @@ fn of_faults(
         let is_planned = demands.faults.iter().any(|planned| planned == kind);
         let is_promised = is_planned
             && matches!(demands.choice, Choice::User | Choice::Scenario)
-            && !faults::is_only_an_aid(kind, spans, demands);
+            && !faults::is_only_an_aid(kind, history, spans, demands);
         let found = match evidence.get(kind) {
             None => Err(faults::why_without_effect(history, spans, kind, demands.choice)),
             Some(Err(_))
