@@ -108,12 +108,14 @@ impl Deployed {
         // Only the servers of a definition can write without bounds.
         let is_defined = matches!(context.resolved.system, SystemSpec::Defined(_));
         let reserve = is_defined.then(|| Reserve::take(&context.files.directory.path));
-        let mut recorded = match self.nodes {
+        let never = AtomicBool::new(false);
+        let abandons = if context.purpose.is_one_of_many { stop } else { &never };
+        let mut recorded = linux::virtual_time::abandon_on(abandons, || match self.nodes {
             Created::Cluster(cluster) => record(context, cluster, reporter, stop),
             Created::Enclosure(enclosure) => {
                 enclosed::record_enclosed(context, enclosure.as_ref(), reporter, stop)
             }
-        };
+        });
         if let Some(advice) = reserve.and_then(Reserve::release) {
             blame_full_disk(&mut context.files, &mut recorded, advice);
         }

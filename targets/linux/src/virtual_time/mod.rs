@@ -19,6 +19,7 @@
 //! * A thread is *held* by a fault at a place, *paused* by a fault before any system call, *stopped* by a
 //!   signal, and *throttled* if it is so busy that it must let time pass (`turn.rs`).
 
+mod abandonment;
 pub mod containers;
 mod layout;
 mod place_data;
@@ -64,6 +65,7 @@ mod turn;
 mod world;
 
 pub use crate::world_mark::is_inside;
+pub use abandonment::abandon_on;
 pub use layout::{HOME, HOOKS, Layout, PROGRAM, PROJECT, REVISION, RUN};
 pub use place_data::{
     ASSERTIONS_FOLDER, Ambush, AssertionTimes, Catalogued, Depth, LOG_TIMES, PlaceHit, Survey, Visit, Watch,

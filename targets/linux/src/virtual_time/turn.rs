@@ -12,6 +12,7 @@
 //!   may not repeat it.
 
 use super::NEVER;
+use super::abandonment::is_abandoned;
 use super::calls::{Call, Machine, Step};
 use super::places::{Passage, Program};
 use super::schedule::Scheduler;
@@ -45,6 +46,8 @@ const EXAMINATIONS: [Examination; 5] = [
 /// virtual time.
 const LONGEST_WORK: u64 = 3 * SECOND;
 const PAUSE_OF_WORKING: u64 = 20 * PAUSE;
+/// The CPU time without a stop that a thread still gets when its run is abandoned.
+const WORK_OF_ABANDONED: u64 = SECOND / 20;
 
 struct Examination {
     /// The real CPU time that the thread has used without a stop, in nanoseconds.
@@ -246,6 +249,11 @@ impl Turn<'_> {
             // A thread that is asleep at two checks in a row blocks in a call that the filter has let pass.
             if std::mem::replace(&mut was_asleep, is_asleep) && is_asleep {
                 return interrupt(tracee).unwrap_or_else(|| self.leave_kernel());
+            }
+
+            if worked >= WORK_OF_ABANDONED && is_abandoned() {
+                self.scheduler.obstacle = Some("it was interrupted".to_owned());
+                return interrupt(tracee).unwrap_or(Halt::For(PAUSE));
             }
 
             let Some(examination) = examinations.next_if(|next| worked >= next.after_work) else { continue };

@@ -1,7 +1,7 @@
 //! Python programs in virtual time.
 
 use crate::virtual_time::Supervisor;
-use crate::virtual_time::{Clocks, Output, Program, State};
+use crate::virtual_time::{Clocks, Output, Program, State, abandon_on};
 use history::Rng;
 
 const SECOND: u64 = 1_000_000_000;
@@ -41,6 +41,20 @@ pub fn run_command(seed: u64, command: &[&str], data: &std::path::Path) -> Endin
         inexact: sandbox.inexact().or(supervisor.inexact()),
         differences: sandbox.take_differences(),
     }
+}
+
+#[test]
+#[ignore = "real: needs ptrace and namespaces"]
+fn only_an_abandoned_sandbox_fails_while_its_program_computes() {
+    let data = tempfile::tempdir().unwrap();
+    let count = "n=0; while [ $n -lt 500000 ]; do n=$((n + 1)); done";
+    let command = ["/bin/sh", "-c", count].map(Into::into).to_vec();
+    let program = Program { command, data: data.path().to_owned(), pid: 300, ..Program::default() };
+    let errors = [false, true].map(|is_abandoned| {
+        let mut sandbox = Supervisor::new().unwrap().spawn(&program, &Rng::new(1)).unwrap();
+        abandon_on(&is_abandoned.into(), || sandbox.run(Clocks::default(), &mut Output::default())).err()
+    });
+    assert_eq!(errors, [None, Some("it was interrupted".to_owned())]);
 }
 
 #[test]

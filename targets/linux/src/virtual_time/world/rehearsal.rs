@@ -9,6 +9,7 @@
 use super::World;
 use crate::disk::id_of;
 use crate::virtual_time::Output;
+use crate::virtual_time::abandonment::is_abandoned;
 use crate::virtual_time::layout::{Layout, RUN};
 use crate::virtual_time::requests::{Answer, Host, Setup};
 use crate::virtual_time::setups::archive::{Archive, below};
@@ -103,7 +104,9 @@ impl World {
         let root = root_of(pending.thread);
         if let Some(rehearsal) = &mut pending.rehearsal {
             let record = rehearsal.advance(&pending.setup, &root);
+            // An abandoned rehearsal says nothing about its setup.
             if let Some(record) = &record
+                && !is_abandoned()
                 && let Some(cache) = pending.cache.take()
             {
                 let _rehearsed_again = cache.add(pending.key, record);

@@ -1,0 +1,17 @@
+//! Ends sandboxes whose result nobody awaits any more. A thread that spins keeps its supervisor for seconds,
+//! in which the caller of the sandbox could not keep a deadline.
+
+use std::sync::atomic::AtomicBool;
+
+scoped_tls::scoped_thread_local!(static FLAG: AtomicBool);
+
+/// Returns the result of `work`. Once `flag` is true, a sandbox that runs in it fails instead of waiting for
+/// a thread that computes.
+pub fn abandon_on<T>(flag: &AtomicBool, work: impl FnOnce() -> T) -> T {
+    FLAG.set(flag, work)
+}
+
+#[cfg(target_arch = "x86_64")]
+pub(super) fn is_abandoned() -> bool {
+    FLAG.is_set() && FLAG.with(|flag| flag.load(std::sync::atomic::Ordering::Relaxed))
+}
