@@ -268,6 +268,14 @@ fn a_search_of_a_system_that_never_starts_ends_after_three_runs() {
 }
 
 #[test]
+fn a_sweep_in_which_no_call_succeeds_ends_before_its_budget() {
+    let line = "sweep raft --jobs 1 --time-budget 1h --time-limit 1s --nemesis none --nodes 3 --timeout 1us";
+    let ended = Project::empty().expect(2, line);
+    assert!(ended.out.contains("3 runs: 0 valid"), "{}", ended.out);
+    assert!(ended.err.contains("no call has succeeded in any run"), "{}", ended.err);
+}
+
+#[test]
 fn the_time_budget_ends_a_run_in_progress_and_leaves_it_open() {
     let project = Project::empty();
     for command in ["search", "sweep"] {

@@ -66,7 +66,8 @@ pub(super) struct Original<'p> {
 
 impl SweepPlan {
     /// Adds the scenarios for the test `spec`, which has these arguments, unless the test says what the runs
-    /// should do. Names those that would apply if the system promised their faults.
+    /// should do. Names those that would apply if the system promised their faults, and what a pass of the
+    /// others does not show.
     pub fn add_scenarios(&mut self, test: Vec<String>, spec: &TestSpec) {
         if !leaves_runs_open(spec) {
             return;
@@ -83,6 +84,11 @@ impl SweepPlan {
 
         for (why, names) in unpromised {
             self.left_out.push(LeftOut { what: names.join(", "), why });
+        }
+        for (what, why) in applying.iter().filter_map(|classic| classic.limit(spec, &system)) {
+            if self.left_out.iter().all(|earlier| earlier.what != what) {
+                self.left_out.push(LeftOut { what: what.to_owned(), why: why.to_owned() });
+            }
         }
         let applying = in_order(&applying);
         if !applying.is_empty() {

@@ -138,6 +138,8 @@ struct Shared {
     known: usize,
     /// The number of tests that have ended with an error of the harness.
     errors: usize,
+    /// The number of runs in which no call has succeeded.
+    unserved: usize,
     /// The number of anomalies of each combination, which is a test without its seed.
     anomalies: BTreeMap<Vec<String>, u32>,
     /// The kinds of anomalies that the listener has been told.
@@ -377,6 +379,7 @@ impl Sweep {
             Ok(line) => {
                 state.done += usize::from(line.is_of_seed());
                 state.others_done += usize::from(!line.is_of_seed());
+                state.unserved += usize::from(line.signs.is_unserved);
                 state.requests.follow(&line);
                 if line.classic.is_some() {
                     state.scenarios.count(&line);

@@ -11,9 +11,11 @@ use std::iter;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// A sweep without an end of its seeds gives up if it has had only errors, and this many for each
-/// combination.
-const ERRORS_PER_COMBINATION: usize = 3;
+/// A sweep without an end of its seeds gives up if it has had only errors, or only runs without a successful
+/// call, and this many for each combination.
+const FAILURES_PER_COMBINATION: usize = 3;
+const UNSERVED: &str = "the sweep ends early, because no call has succeeded in any run; the client may not \
+                        match the system, which `tribunal doctor` shows";
 /// With a time budget, the seeds get this share of it before the sweep adds the plain tests of guarantees.
 const SHARE_BEFORE_PLAIN_TESTS: f64 = 0.25;
 /// The share of the time budget for the tests, if there are findings to shrink or to try again.
@@ -59,6 +61,9 @@ impl Sweep {
             parallel::run_each(workers, runs, |(part, test)| schedule.run(part, test, halt));
         });
         listener.status("");
+        if schedule.is_unserved(&schedule.shared.lock()) {
+            listener.warning(UNSERVED);
+        }
         Ok(schedule.shared.into_inner())
     }
 }
@@ -170,15 +175,21 @@ impl Schedule<'_> {
         self.time_left(state) == Some(Duration::ZERO)
     }
 
+    /// Returns whether the whole budget would be spent on runs like the `failed` ones among `all` so far.
+    fn is_hopeless(&self, failed: usize, all: usize) -> bool {
+        let enough = FAILURES_PER_COMBINATION * self.sweep.specs.len().max(1);
+        self.sweep.is_endless() && failed >= all.max(enough)
+    }
+
+    fn is_unserved(&self, state: &Shared) -> bool {
+        self.is_hopeless(state.unserved, state.done + state.others_done)
+    }
+
     /// Returns whether no further run may begin.
     fn is_over(&self, state: &Shared) -> bool {
-        // The whole budget would be spent on a system that never starts.
-        let is_hopeless = self.sweep.is_endless()
-            && state.errors > 0
-            && state.errors >= state.done
-            && state.errors >= ERRORS_PER_COMBINATION * self.sweep.specs.len();
         self.stop.load(Ordering::Relaxed)
-            || is_hopeless
+            || self.is_hopeless(state.errors, state.done)
+            || self.is_unserved(state)
             || state.failure.is_some()
             || (self.limits.fail_fast && state.invalid > 0)
             || self.is_late(state)

@@ -86,6 +86,9 @@ pub struct Signs {
     /// does not excuse an undecided checker.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub undecided: Vec<String>,
+    /// Whether the run made calls, and none has succeeded.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_unserved: bool,
 }
 
 impl Signs {
@@ -94,6 +97,7 @@ impl Signs {
             rules: reports.iter().map(|report| (report.checker.clone(), report.verdict)).collect(),
             tested: promises::fault_evidence(reports),
             operation_steps: scenario::operation_steps(reports),
+            is_unserved: history.ops().next().is_some() && !history.ops().any(|op| op.outcome.is_ok()),
             ..Signs::default()
         };
         for report in reports.iter().filter(|report| report.verdict == Verdict::Invalid) {
