@@ -20,7 +20,16 @@ pub fn publish(store: &Path, name: &str, from: &Path) -> Exit {
     let Ok(text) = files::read_text(directory, from.file_name().unwrap_or_default()) else {
         return Exit::Valid;
     };
-    match replace(store, name, &text) {
+    publish_text(store, name, &text)
+}
+
+/// Writes a JUnit file with these suites into the store. Returns `Exit::Harness` if that fails.
+pub fn publish_suites(store: &Path, name: &str, suites: &[junit::Suite]) -> Exit {
+    publish_text(store, name, &junit::document(suites))
+}
+
+fn publish_text(store: &Path, name: &str, text: &str) -> Exit {
+    match replace(store, name, text) {
         Ok(()) => Exit::Valid,
         Err(error) => terminal::fail(&error, Exit::Harness),
     }

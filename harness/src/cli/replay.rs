@@ -12,14 +12,14 @@
 
 use super::args::ReplayArgs;
 use super::exit::{Exit, Failure};
-use super::recorded;
 use super::regressions::{self, Outcome};
 use super::terminal::progress::Progress;
 use super::terminal::{self, Terminal, github, signals};
+use super::{junit, recorded};
 use cluster::HarnessError;
 use explore::replay::difference::{HistoryMatch, Original};
 use explore::replay::regression::Regression;
-use explore::replay::repeated_runs::{RunEnd, first_anomaly};
+use explore::replay::repeated_runs::{OnEnd, RepeatedRuns, RunEnd, first_anomaly};
 use explore::replay::{Replay, summary};
 use history::Time;
 use runner::backends::Properties;
@@ -27,9 +27,11 @@ use runner::recorded::code::Code;
 use runner::recorded::run::{RecordedRun, in_simulator};
 use runner::recorded::scenario_file;
 use runner::report::count::counted;
+use runner::report::results;
 use runner::run::RunResult;
 use runner::store::cause::{self, Cause, Moment};
 use serde_json::json;
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -278,9 +280,12 @@ fn find_cause(replay: &Replay<'_>, result: &RunResult, branches: u32) -> Result<
 
 /// Repeats a run on real processes, and prints how often it failed again.
 fn several(replay: &Replay<'_>, count: u32) -> Result<Exit, HarnessError> {
-    let print = |number: u32, end: RunEnd<'_>| print_end(&format!("{number} of {count}"), end);
-    let runs = replay.several(count, &*signals::stop_flag()?, &Terminal, &print);
-    let exit = Exit::of(runs.conclusion);
+    let stop = signals::stop_flag()?;
+    let (runs, exit) = reported(
+        &replay.spec.store,
+        |number| format!("{number} of {count}"),
+        |on_end| replay.several(count, &stop, &Terminal, on_end),
+    );
 
     let Some(share) = summary::share_of_anomalies(&runs.verdicts) else {
         let undecided = counted(runs.verdicts.len(), "run, which is", "runs, all of them");
@@ -293,11 +298,36 @@ fn several(replay: &Replay<'_>, count: u32) -> Result<Exit, HarnessError> {
 
 /// Continues a run from the time `at` with `count` other seeds, and prints the verdict of each.
 fn branches(replay: &Replay<'_>, at: Time, count: u32) -> Result<Exit, HarnessError> {
-    let print = |number: u32, end: RunEnd<'_>| print_end(&format!("branch {number}"), end);
-    let branches = replay.branches(at, count, &*signals::stop_flag()?, &Terminal, &print);
+    let stop = signals::stop_flag()?;
+    let (branches, exit) = reported(
+        &replay.spec.store,
+        |number| format!("branch {number}"),
+        |on_end| replay.branches(at, count, &stop, &Terminal, on_end),
+    );
 
     terminal::print(&summary::of_branches(&branches));
-    Ok(Exit::of(branches.conclusion))
+    Ok(exit)
+}
+
+/// Returns the runs that `repeat` makes, and their exit code. Each gets a line, and a suite in the JUnit file
+/// of the store, under the `name` for its number.
+fn reported(
+    store: &Path,
+    name: impl Fn(u32) -> String,
+    repeat: impl FnOnce(OnEnd<'_>) -> RepeatedRuns,
+) -> (RepeatedRuns, Exit) {
+    let suites = RefCell::new(Vec::new());
+    let runs = repeat(&|number, end| {
+        print_end(&name(number), end);
+        if let RunEnd::Deleted(analysis) | RunEnd::Kept(analysis, _) = end {
+            suites.borrow_mut().push(results::suite_of_promises(&name(number), analysis));
+        }
+    });
+
+    let mut suites = suites.into_inner();
+    suites.extend(runs.errors.iter().map(|error| results::suite_of_error("tribunal", error)));
+    let exit = Exit::of(runs.conclusion).max(junit::publish_suites(store, junit::TEST, &suites));
+    (runs, exit)
 }
 
 /// Repeats a run up to the time `until`, and opens a shell in its virtual machine.

@@ -78,6 +78,8 @@ fn a_simulated_run_branches_several_times_and_each_branch_repeats_exactly() {
     let ended = run(&[&replay[..], &["--until", "8s", "--branches", "3"]].concat(), store.path());
     assert!(ended.out.contains("an anomaly in 0 of 3 branches"), "{}", ended.transcript());
     assert!(latest.exists(), "it is still the run that was repeated");
+    let junit = std::fs::read_to_string(store.path().join("test.xml")).unwrap();
+    assert_eq!(junit.matches("<testsuite name=\"branch ").count(), 3, "{junit}");
     let refused = run(&[&replay[..], &["--until", "10m", "--branches", "3"]].concat(), store.path());
     assert!(refused.err.contains("it ended at"), "{}", refused.transcript());
 }

@@ -75,7 +75,7 @@ pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &Harn
 }
 
 /// Returns the suite with a test case for each promise.
-fn suite_of_promises(name: &str, analysis: &Analysis) -> Suite {
+pub fn suite_of_promises(name: &str, analysis: &Analysis) -> Suite {
     let mut cases = promises::cases(name, &analysis.promises);
     for case in &mut cases {
         let report = analysis.reports.iter().find(|report| report.checker == case.name);
