@@ -154,6 +154,9 @@ fn a_server_that_never_syncs_passes_where_a_slow_disk_only_helps_a_kill() {
     project.expect(0, &format!("{test} followers-lose-power"));
     project.run(&format!("{test} catch-up@1:slow-sync")).assert_out(2, &["disk never took effect"]);
 
-    project.write("idle.scenario", "leader: write x -> ok\nwait 1s\ndisk:slow=50ms:n1\nkill n1\nrepair");
-    project.run(&format!("{test} idle.scenario")).assert_out(2, &["disk never took effect"]);
+    for steps in ["kill n1", "leader: write x -> ok\nkill n2"] {
+        let scenario = format!("leader: write x -> ok\nwait 1s\ndisk:slow=50ms:n1\n{steps}\nrepair");
+        project.write("idle.scenario", &scenario);
+        project.run(&format!("{test} idle.scenario")).assert_out(2, &["disk never took effect"]);
+    }
 }

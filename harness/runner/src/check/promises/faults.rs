@@ -87,8 +87,11 @@ pub fn is_only_an_aid(kind: &str, history: &History, spans: &[FaultSpan<'_>], de
 
 fn slows_syncs_for_a_stop(span: &FaultSpan<'_>, history: &History, all: &[FaultSpan<'_>]) -> bool {
     let in_force = span.requested_at..span.ended.map_or(usize::MAX, |(repair, _)| repair);
-    let mut meanwhile =
-        all.iter().filter(|other| other.is_installed() && in_force.contains(&other.requested_at));
+    let slowed = span.fault.victims();
+    let mut meanwhile = all
+        .iter()
+        .filter(|other| other.is_installed() && in_force.contains(&other.requested_at))
+        .filter(|other| other.fault.victims().iter().any(|node| slowed.contains(node)));
     matches!(span.fault, Fault::Sicken { illness: DiskFault::SlowSyncs { .. }, .. })
         && history.ops().any(|op| op.outcome.is_ok() && !op.call.is_read() && in_force.contains(&op.invoked))
         && meanwhile.any(|other| matches!(other.fault.kind(), FaultKind::Kill | FaultKind::Crash))
