@@ -35,8 +35,9 @@ fn run_part(directory: &Path, version: &str) -> Result<Exit, HarnessError> {
     let Some(assignment) = Assignment::receive(directory, version, &stop)? else {
         return Ok(Exit::Harness);
     };
-    let specs = sweep_plan::specs(assignment.combinations());
-    let part = Part::new(directory, assignment, specs)?;
+    let specs = sweep_plan::specs(assignment.plan.combinations());
+    let added_specs = sweep_plan::specs(assignment.plan.added_combinations());
+    let part = Part::new(directory, assignment, specs, added_specs)?;
 
     terminal::print(&format!("{}\n", counted(part.sweep.tests_left(), "test", "tests")));
     Ok(if part.run(&stop, &Terminal)? { Exit::Valid } else { Exit::Harness })

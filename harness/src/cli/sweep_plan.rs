@@ -51,7 +51,7 @@ pub fn new_plan(
     } else if plan.suite.seeds == AUTO_SEEDS {
         plan.time_budget = args.time_budget;
         plan.suite.seeds = args.time_budget.map_or_else(default_seeds, |time| seeds_for(&plan, time, 0));
-        if args.kubernetes.is_none() && can_be_searched(&plan) {
+        if can_be_searched(&plan) {
             let first_seed = last_seed()?.max(*plan.seeds()?.end()) + 1;
             plan.searched = Some(Searched { name: name_in_corpus(&plan), first_seed });
         }
@@ -265,8 +265,7 @@ fn add_scenarios(plan: &mut SweepPlan, args: &SweepArgs) -> Result<(), HarnessEr
         || has_option(&args.options, SWARM)
         || !args.workload.is_empty()
         || !args.bug.is_empty();
-    // Pods run only the tests of seeds.
-    if has_choice || args.kubernetes.is_some() {
+    if has_choice {
         return Ok(());
     }
     let mut options = options(args, false)?;

@@ -11,7 +11,7 @@ use crate::test_program::{
     Finish, ProgramResult, page_of_sweep, run, run_line, terminate, tribunal, wait_at_most,
 };
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 use tempfile::TempDir;
@@ -21,7 +21,8 @@ const IMAGE: &str = concat!("tribunal:", env!("CARGO_PKG_VERSION"));
 impl Cluster {
     /// Returns the directory of the only sweep in a store, once it exists.
     fn sweep(&self, store: &str) -> Option<PathBuf> {
-        Some(fs::read_dir(self.path(store)).ok()?.next()?.expect("it can be read").path())
+        let mut entries = fs::read_dir(self.path(store)).ok()?.flatten();
+        Some(entries.find(|entry| entry.file_name().to_string_lossy().starts_with("sweep-"))?.path())
     }
 
     fn lines(&self, store: &str) -> Vec<Value> {
@@ -99,6 +100,30 @@ fn soak_a_sweep_in_pods_equals_a_local_one_also_if_a_pod_and_the_controller_are_
         (summary(&local), cluster.results("local"))
     );
     assert_eq!(cluster.objects(), "secret/other\n");
+}
+
+#[test]
+#[ignore = "soak: needs root, and runs Kubernetes"]
+fn soak_pods_divide_the_scenarios_the_interruptions_and_the_search_and_go_on_where_they_ended() {
+    let cluster = Cluster::start();
+    let sweep = format!("sweep raft --kubernetes {IMAGE} --parts 2 --time-budget 90s --nodes 3");
+    cluster.run(&sweep, "sound").assert_out(0, &[" classic scenarios: ", "searched: "]);
+    let first = cluster.lines("sound");
+
+    let resume = format!("sweep --resume {} --time-budget 40s", cluster.sweep("sound").unwrap().display());
+    cluster.run(&resume, "unused").assert_code(0);
+    let all = cluster.lines("sound");
+    let is_interruption = |line: &Value| line["classic"].as_str().is_some_and(|name| name.contains('@'));
+    assert!(all[first.len()..].iter().any(is_interruption));
+    assert_eq!(all.iter().map(|line| line["test"].to_string()).collect::<BTreeSet<_>>().len(), all.len());
+
+    // A scenario shows that leases fail under a drift, and its run is brought back.
+    let unsound = "--fail-fast --no-shrink --set lease_reads=true";
+    let ended = cluster.run(&format!("{sweep} {unsound}"), "unsound");
+    ended.assert_out(1, &["  scenario:  "]);
+    let stored = ended.out.lines().find_map(|line| line.strip_prefix("  stored in:  ")).unwrap();
+    cluster.run(&format!("replay {stored}"), "replays").assert_code(1);
+    assert_eq!(cluster.objects(), "");
 }
 
 #[test]

@@ -35,7 +35,7 @@ impl Sweep {
         // More runs would change nothing after an error, or would exceed the limit of anomalies.
         let has_errors = state.errors > 0 || state.scenarios.has_errors();
         let has_stopped = self.stops_at_anomalies(limits) && !state.anomalies.is_empty();
-        let Some(plan) = &self.plan else { return Ok(VecDeque::new()) };
+        let plan = &self.plan;
         if has_errors || has_stopped {
             return Ok(VecDeque::new());
         }
@@ -55,23 +55,6 @@ impl Sweep {
             let plain_tests = self.plain_tests(plan, evidence.open_guarantees())?;
             runs.extend(plain_tests.into_iter().filter(|test| is_new(test, &done)));
         }
-        Ok(runs)
-    }
-
-    /// Returns the plain tests of the guarantees that are open now. Pods get their tests only once, so they
-    /// run these even if their seeds make that needless.
-    ///
-    /// # Errors
-    /// If the results cannot be read.
-    pub(super) fn plain_tests_for_pods(&self) -> Result<Vec<NumberedTest>, HarnessError> {
-        let Some(plan) = &self.plan else { return Ok(Vec::new()) };
-        let mut lines = results::read(&self.directory)?;
-        lines.retain(|line| !line.is_error());
-        let mut runs = self.plain_tests(plan, Evidence::new(plan, &lines, &self.known).open_guarantees())?;
-        runs.retain(|run| {
-            let recorded = as_recorded(&run.words);
-            lines.iter().all(|line| line.test != recorded)
-        });
         Ok(runs)
     }
 

@@ -8,7 +8,7 @@
 //! Each classic scenario is a promise of the sweep, so it must come about with one of its seeds. A variation
 //! counts only if it fails.
 
-use super::interruptions::Interruptions;
+use super::interruptions::{Interruptions, Tried};
 use super::plan::{Specs, SweepPlan};
 use super::results::TestLine;
 use super::{NumberedTest, one_test, result_line};
@@ -214,7 +214,7 @@ impl Queue {
         specs: &Specs,
         first_number: usize,
         earlier: &[TestLine],
-        directory: &std::path::Path,
+        tried: Tried,
     ) -> Result<Queue, HarnessError> {
         let are_simulated = specs.values().flatten().all(|spec| spec.on.name() == "sim");
         let (of_scenarios, others): (Vec<_>, Vec<_>) =
@@ -232,7 +232,7 @@ impl Queue {
             due: if plan.is_endless() { usize::MAX } else { originals },
             runs_per_test: if are_simulated { RUNS_PER_SIMULATED_TEST } else { RUNS_PER_REAL_TEST },
             taken: of_scenarios.iter().map(|line| line.test.clone()).collect(),
-            interruptions: Interruptions::new(&plan.scenarios, directory),
+            interruptions: Interruptions::new(&plan.scenarios, tried),
             interrupted: 0,
             due_interruptions: if plan.is_endless() { usize::MAX } else { 0 },
             errors: 0,

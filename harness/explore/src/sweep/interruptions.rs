@@ -19,12 +19,14 @@ use std::path::Path;
 /// The number of earlier sweeps whose results are read.
 const REMEMBERED_SWEEPS: usize = 50;
 
+/// How often earlier sweeps have tried each scenario, by its system and its name.
+pub type Tried = BTreeMap<String, BTreeMap<String, usize>>;
+
 /// The runs with interruptions that a sweep has before it.
 #[derive(Clone, Default)]
 pub struct Interruptions {
     systems: Vec<SystemScenarios>,
-    /// How often earlier sweeps have tried each scenario, by its system and its name.
-    tried: BTreeMap<(String, String), usize>,
+    tried: Tried,
     /// The number of seeds with which each operation has passed, by its test.
     rounds: BTreeMap<Vec<String>, usize>,
     /// The arguments of the runs, by their round, their earlier tries, their turn within their pair, and a
@@ -69,25 +71,30 @@ fn runs_of(systems: &[SystemScenarios], line: &TestLine) -> Vec<Vec<String>> {
     runs
 }
 
-impl Interruptions {
-    /// Creates the empty queue of the sweep in this directory.
-    pub fn new(systems: &[SystemScenarios], directory: &Path) -> Interruptions {
-        let mut queue = Interruptions { systems: systems.to_vec(), ..Interruptions::default() };
-        if systems.iter().all(|system| system.interruptions.is_empty()) {
-            return queue;
-        }
-        let store = directory.parent().unwrap_or(directory);
-        let mut sweeps = files::list(store, "").unwrap_or_default();
-        sweeps.retain(|name| name.to_string_lossy().starts_with("sweep-") && store.join(name) != directory);
-        sweeps.sort();
-        for sweep in sweeps.iter().rev().take(REMEMBERED_SWEEPS) {
-            for line in results::read(&store.join(sweep)).unwrap_or_default() {
-                if let Some(scenario) = line.classic {
-                    *queue.tried.entry((line.subject.system, scenario)).or_default() += 1;
-                }
+/// Returns what the earlier sweeps beside this directory have tried, if the systems have interruptions.
+pub fn tried_before(systems: &[SystemScenarios], directory: &Path) -> Tried {
+    let mut tried = Tried::new();
+    if systems.iter().all(|system| system.interruptions.is_empty()) {
+        return tried;
+    }
+    let store = directory.parent().unwrap_or(directory);
+    let mut sweeps = files::list(store, "").unwrap_or_default();
+    sweeps.retain(|name| name.to_string_lossy().starts_with("sweep-") && store.join(name) != directory);
+    sweeps.sort();
+    for sweep in sweeps.iter().rev().take(REMEMBERED_SWEEPS) {
+        for line in results::read(&store.join(sweep)).unwrap_or_default() {
+            if let Some(scenario) = line.classic {
+                *tried.entry(line.subject.system).or_default().entry(scenario).or_default() += 1;
             }
         }
-        queue
+    }
+    tried
+}
+
+impl Interruptions {
+    /// Creates an empty queue.
+    pub fn new(systems: &[SystemScenarios], tried: Tried) -> Interruptions {
+        Interruptions { systems: systems.to_vec(), tried, ..Interruptions::default() }
     }
 
     /// Adds the runs that a result makes due.
@@ -105,7 +112,8 @@ impl Interruptions {
         for (place, words) in shuffled {
             let scenario = command::value_of(&words, "--scenario").unwrap_or_default().to_owned();
             let interruption = scenario.rsplit(':').next().unwrap_or_default().to_owned();
-            let tried = self.tried.get(&(line.subject.system.clone(), scenario)).copied().unwrap_or(0);
+            let of_system = self.tried.get(&line.subject.system);
+            let tried = of_system.and_then(|tried| tried.get(&scenario)).copied().unwrap_or(0);
             let turn = turns.entry((interruption, tried)).or_default();
             *turn += 1;
             self.due.insert((*round, tried, *turn, place), words);

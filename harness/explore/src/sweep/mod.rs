@@ -52,6 +52,8 @@ use std::time::{Duration, Instant};
 
 /// The numbers of the runs of a search within a sweep begin here, above those of all other runs.
 const FIRST_SEARCHED: usize = 2_000_000_000;
+/// The number of the first run that a pod has added to its tests.
+const FIRST_OF_PODS: usize = 3_000_000_000;
 
 /// An anomaly in the tests of one combination.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -77,8 +79,7 @@ pub struct Sweep {
     left: VecDeque<NumberedTest>,
     /// The test of each combination.
     specs: Specs,
-    /// The plan with the promises; `None` in a pod, which only runs the tests that it is given.
-    plan: Option<SweepPlan>,
+    plan: SweepPlan,
     /// The runs of classic scenarios.
     scenarios: classics::Queue,
     /// The tests of the scenarios, and the plain tests of the guarantees.
@@ -252,18 +253,25 @@ impl Sweep {
         specs: Specs,
         added_specs: Specs,
     ) -> Result<Sweep, HarnessError> {
-        let tests = plan.tests()?;
+        let tried = interruptions::tried_before(&plan.scenarios, &directory);
+        Sweep::with_tests(directory, plan, plan.tests()?, specs, added_specs, tried)
+    }
+
+    /// Like [`Sweep::open`], with these tests for its seeds, and with what earlier sweeps have `tried`.
+    fn with_tests(
+        directory: PathBuf,
+        plan: &SweepPlan,
+        tests: Vec<Vec<String>>,
+        specs: Specs,
+        added_specs: Specs,
+        tried: interruptions::Tried,
+    ) -> Result<Sweep, HarnessError> {
         let file = ResultsFile::open(&directory)?;
 
         let earlier = results::read(&directory)?;
         let first_added = tests.len();
-        let scenarios = classics::Queue::new(
-            plan,
-            &added_specs,
-            first_added + plan.guarantees.len(),
-            &earlier,
-            &directory,
-        )?;
+        let scenarios =
+            classics::Queue::new(plan, &added_specs, first_added + plan.guarantees.len(), &earlier, tried)?;
 
         let verdicts = earlier.into_iter().filter(|line| !line.is_error());
         let done: BTreeSet<Vec<String>> = verdicts.map(|line| line.test).collect();
@@ -280,7 +288,7 @@ impl Sweep {
             file,
             left,
             specs,
-            plan: Some(plan.clone()),
+            plan: plan.clone(),
             scenarios,
             added_specs,
             first_added,
@@ -298,12 +306,12 @@ impl Sweep {
 
     /// Returns whether the tests of its seeds get strikes.
     fn is_search(&self) -> bool {
-        self.guidance.is_some() && self.plan.as_ref().is_none_or(|plan| plan.searched.is_none())
+        self.guidance.is_some() && self.plan.searched.is_none()
     }
 
     /// Returns whether it is not meant to use up its seeds.
     pub fn is_endless(&self) -> bool {
-        self.is_search() || self.plan.as_ref().is_some_and(SweepPlan::is_endless)
+        self.is_search() || self.plan.is_endless()
     }
 
     /// Returns whether a new anomaly can keep further tests from running.
@@ -339,7 +347,7 @@ impl Sweep {
         for line in results.iter().filter(|line| !self.known.excuses(line)) {
             shared.count(line);
         }
-        if let Some(SweepPlan { searched: Some(searched), shard: (_, shards), .. }) = &self.plan {
+        if let SweepPlan { searched: Some(searched), shard: (_, shards), .. } = &self.plan {
             let seeds =
                 results.iter().filter_map(|line| results::seed(&line.test)?.checked_sub(searched.first_seed));
             shared.searched = seeds.max().map_or(0, |last| last / shards + 1) as usize;
@@ -410,19 +418,21 @@ impl Sweep {
         }
     }
 
+    /// Returns the test of a combination, whose passwords may be hidden.
+    fn spec_of(&self, combination: &[String]) -> Option<&Result<TestSpec, HarnessError>> {
+        self.specs.get(combination).or(self.added_specs.get(combination)).or_else(|| {
+            let mut all = self.specs.iter().chain(&self.added_specs);
+            all.find(|(words, _)| passwords::hide(words) == combination).map(|(_, spec)| spec)
+        })
+    }
+
     /// Returns the test with this number and these arguments, whose passwords may be hidden. It has a store
     /// of its own.
     fn spec(&self, number: usize, test: &[String]) -> Result<TestSpec, HarnessError> {
         let combination = results::combination(test);
-        let spec = self.specs.get(combination).or(self.added_specs.get(combination)).or_else(|| {
-            self.specs
-                .iter()
-                .chain(&self.added_specs)
-                .find(|(words, _)| passwords::hide(words) == combination)
-                .map(|(_, spec)| spec)
-        });
+        let spec = self.spec_of(combination);
         let of_operation =
-            spec.is_none().then(|| self.added_specs.get(&interruptions::operation_test(test))).flatten();
+            spec.is_none().then(|| self.spec_of(&interruptions::operation_test(test))).flatten();
         let of_request = requests::spec_of(test, &self.specs).map(Ok);
         let Some(spec) = spec.or(of_operation).or(of_request.as_ref()) else {
             return Err(HarnessError::new("run a test", "it is not in the plan of the sweep"));

@@ -77,15 +77,16 @@ fn words_with_step(combination: &[String], step: &str) -> Vec<String> {
     with_option(&words, STEP, step)
 }
 
-/// Returns the test with these arguments, if it is one of these runs.
+/// Returns the test with these arguments, whose passwords may be hidden, if it is one of these runs.
 pub(super) fn spec_of(test: &[String], specs: &Specs) -> Option<TestSpec> {
+    let recorded = as_recorded(combination(test));
     let Some(step) = value_of(test, STEP) else {
         let fault = value_of(test, NEMESIS)?;
         let (_, spec) =
-            specs.iter().find(|(words, _)| words_with_fault(words, fault) == combination(test))?;
+            specs.iter().find(|(words, _)| as_recorded(&words_with_fault(words, fault)) == recorded)?;
         return Some(TestSpec { swarm: false, faults: Faults::List(fault.to_owned()), ..spec.clone().ok()? });
     };
-    let (_, spec) = specs.iter().find(|(words, _)| words_with_step(words, step) == combination(test))?;
+    let (_, spec) = specs.iter().find(|(words, _)| as_recorded(&words_with_step(words, step)) == recorded)?;
     let spec = spec.clone().ok()?;
     Some(TestSpec {
         swarm: false,
@@ -107,9 +108,10 @@ pub(super) fn as_optional(line: TestLine) -> TestLine {
 impl Queue {
     /// Creates the queue of a sweep that has these results so far.
     pub fn of(sweep: &Sweep, earlier: &[TestLine]) -> Queue {
-        let Some(plan) = sweep.plan.as_ref().filter(|plan| plan.search.is_none()) else {
+        let plan = &sweep.plan;
+        if plan.search.is_some() {
             return Queue::default();
-        };
+        }
         let seed = ["--seed".to_owned(), plan.seeds().map_or(1, |seeds| *seeds.start()).to_string()];
         let with_steps = sweep.specs.iter().filter(|(_, spec)| spec.as_ref().is_ok_and(has_steps));
         let listings: Vec<_> = with_steps

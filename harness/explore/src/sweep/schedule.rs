@@ -200,7 +200,7 @@ impl Sweep {
     /// Takes the next run of the search within a sweep. There is one for each test of a seed, unless only
     /// the time budget ends the sweep.
     fn next_searched(&self, state: &mut Shared) -> Option<NumberedTest> {
-        let plan = self.plan.as_ref()?;
+        let plan = &self.plan;
         let first_seed = plan.searched.as_ref()?.first_seed;
         if !self.is_endless() && state.searched + state.left.len() >= self.first_added {
             return None;

@@ -3,16 +3,19 @@
 //! The tests are divided into *parts*, each of which runs in one pod. The controller polls the status of the
 //! Job, and starts `kubectl exec` for each running pod. Over that connection, a thread sends the pod its
 //! tests and records the results that come back. A broken connection is opened again at a later poll; the pod
-//! keeps testing meanwhile (see `pod.rs`).
+//! keeps testing meanwhile (see `pod.rs`). To the tests of its seeds, a pod adds what a shard would add, such
+//! as scenarios and interruptions.
 //!
 //! An *obstacle* is a known reason why no pod runs. It ends the sweep only if it lasts.
 
 use super::manifest::{self, CONTAINER, LABEL};
 use super::messages::{self, Assignment, Report};
+use super::other_runs::OtherRuns;
 use super::status::{Events, Status};
 use super::{Job, Submission, pod, received_run};
 use crate::Listener;
-use crate::sweep::results::TestLine;
+use crate::sweep::interruptions::{self, Tried};
+use crate::sweep::results::{self, TestLine};
 use crate::sweep::{Limits, NumberedTest, Shared, Sweep};
 use cluster::HarnessError;
 use live::kubernetes::kubectl::{self, Kubectl};
@@ -64,14 +67,15 @@ pub(super) fn run(
     job.write(&sweep.directory)?;
 
     let mut shared = sweep.shared()?;
-    shared.left.extend(sweep.plain_tests_for_pods()?);
-    let left = shared.left.drain(..).map(|test| (test.number, passwords::hide(&test.words))).collect();
-    let state = Mutex::new(State { shared, left, served: BTreeSet::new(), ended: BTreeSet::new() });
+    let left = shared.left.drain(..).map(|test| (passwords::hide(&test.words), test.number)).collect();
+    let others = OtherRuns::of(results::read(&sweep.directory)?);
+    let state = Mutex::new(State { shared, left, others, served: BTreeSet::new(), ended: BTreeSet::new() });
     let controller = Controller {
         sweep,
         job,
         files,
         working_directory: &inputs.working_directory,
+        tried: interruptions::tried_before(&sweep.plan.scenarios, &sweep.directory),
         limits,
         stop,
         listener,
@@ -87,10 +91,8 @@ pub(super) fn run(
     remove_or_warn(job, listener);
 
     let State { mut shared, left, .. } = controller.state.into_inner();
-    let left = left.into_iter().map(|(number, words)| NumberedTest { number, words });
-    shared.left = left
-        .filter(|test| test.number < sweep.first_added && shared.is_wanted(&test.words, sweep.max_anomalies))
-        .collect();
+    let left = left.into_iter().map(|(words, number)| NumberedTest { number, words });
+    shared.left = left.filter(|test| shared.is_wanted(&test.words, sweep.max_anomalies)).collect();
     // Ctrl-C also ends kubectl.
     if let Err(error) = ended
         && !stop.load(Ordering::Relaxed)
@@ -166,8 +168,9 @@ fn remove_or_warn(job: &Job, listener: &dyn Listener) {
 /// What the connections to pods share.
 struct State {
     shared: Shared,
-    /// The tests without a result, by their numbers, and without passwords.
-    left: BTreeMap<usize, Vec<String>>,
+    /// The tests of seeds without a result, without passwords, and each with its number.
+    left: BTreeMap<Vec<String>, usize>,
+    others: OtherRuns,
     /// The parts with a connection on which the pod has accepted its assignment.
     served: BTreeSet<usize>,
     ended: BTreeSet<usize>,
@@ -179,6 +182,7 @@ struct Controller<'c> {
     /// The archive with the files of the tests.
     files: Option<File>,
     working_directory: &'c Path,
+    tried: Tried,
     limits: Limits,
     stop: &'c AtomicBool,
     listener: &'c dyn Listener,
@@ -235,12 +239,14 @@ impl<'c> Controller<'c> {
         let state = self.state.lock();
         let is_out_of_time = state.served.is_empty()
             && self.limits.time_budget.is_some_and(|budget| self.begun.elapsed() >= budget);
+        let has_enough_anomalies = !state.left.is_empty()
+            && !state.left.keys().any(|test| state.shared.is_wanted(test, self.sweep.max_anomalies));
         self.stop.load(Ordering::Relaxed)
             || state.shared.failure.is_some()
             || state.ended.len() == usize::from(self.job.parts)
             || (self.limits.fail_fast && state.shared.invalid > 0)
             || is_out_of_time
-            || !state.left.values().any(|test| state.shared.is_wanted(test, self.sweep.max_anomalies))
+            || has_enough_anomalies
     }
 
     /// Keeps a connection to each running pod until the sweep is over.
@@ -388,9 +394,9 @@ impl<'c> Controller<'c> {
                     let files = if is_assigned { None } else { self.files.as_ref() };
                     messages::send(&mut output, &self.assignment(part), files)?;
                 }
-                (Report::Result(number, line), store) => {
+                (Report::Result(line), store) => {
                     self.state.lock().served.insert(part);
-                    self.record(number, *line, store);
+                    self.record(*line, store);
                 }
                 (Report::Alive, _) => {
                     self.state.lock().served.insert(part);
@@ -410,15 +416,22 @@ impl<'c> Controller<'c> {
     }
 
     fn assignment(&self, part: usize) -> Assignment {
-        let State { shared, left, .. } = &*self.state.lock();
-        let tests = left.iter().filter(|(number, test)| {
+        let State { shared, left, others, .. } = &*self.state.lock();
+        let mut tests: Vec<_> = left.iter().collect();
+        tests.retain(|(test, number)| {
             self.job.part_of(**number) == part && shared.is_wanted(test, self.sweep.max_anomalies)
         });
+        tests.sort_by_key(|(_, number)| **number);
+
+        let mut plan = self.sweep.plan.without_passwords();
+        let (shard, shards) = plan.shard;
+        plan.shard = (shard + shards * part as u64, shards * u64::from(self.job.parts));
         let time_budget = self.limits.time_budget.map(|budget| budget.saturating_sub(self.begun.elapsed()));
         Assignment {
-            first_added: self.sweep.first_added,
-            max_anomalies: self.sweep.max_anomalies,
-            tests: tests.map(|(number, test)| (*number, test.clone())).collect(),
+            tests: tests.into_iter().map(|(test, _)| test.clone()).collect(),
+            earlier: others.of_shard(&plan),
+            plan,
+            tried: self.tried.clone(),
             limits: Limits { jobs: Some(self.job.threads), time_budget, ..self.limits },
             working_directory: self.working_directory.to_owned(),
             corpus: self.sweep.guidance.as_ref().map(|guidance| guidance.records.clone()),
@@ -426,9 +439,11 @@ impl<'c> Controller<'c> {
     }
 
     /// Records the result of a test, unless it has one.
-    fn record(&self, number: usize, line: TestLine, store: Option<File>) {
+    fn record(&self, line: TestLine, store: Option<File>) {
         let mut state = self.state.lock();
-        let Some(test) = state.left.get(&number).filter(|test| **test == line.test).cloned() else { return };
+        let test = line.test.clone();
+        let number = if line.is_of_seed() { state.left.get(&test).copied() } else { state.others.add(&line) };
+        let Some(number) = number else { return };
 
         let mut run = None;
         if let (Some(store), Some(run_in_pod)) = (store, &line.run) {
@@ -440,7 +455,7 @@ impl<'c> Controller<'c> {
                 }
             }
         }
-        state.left.remove(&number);
+        state.left.remove(&test);
         let test = NumberedTest { number, words: test };
         self.sweep.finish(&mut state.shared, test, Ok(TestLine { run, ..line }), false);
     }

@@ -6,6 +6,8 @@
 
 use crate::search::Record;
 use crate::sweep::Limits;
+use crate::sweep::interruptions::Tried;
+use crate::sweep::plan::SweepPlan;
 use crate::sweep::results::TestLine;
 use flate2::Compression;
 use flate2::read::GzDecoder;
@@ -23,14 +25,16 @@ const CHUNK: u64 = 1 << 16;
 /// The tests that a pod is to run. Its archive has their files, unless the pod has them already.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Assignment {
-    /// The tests of the part that have no result, with their numbers, and without passwords.
-    pub tests: Vec<(usize, Vec<String>)>,
-    /// The number from which on tests are those that the sweep has added to its seeds.
-    pub first_added: usize,
-    pub max_anomalies: u32,
+    /// The plan without passwords, with the part as its shard.
+    pub plan: SweepPlan,
+    /// The tests of the part's seeds that have no result, without passwords.
+    pub tests: Vec<Vec<String>>,
+    /// The verdicts of the runs that the sweep has added to its seeds, as far as they concern the part.
+    pub earlier: Vec<TestLine>,
+    pub tried: Tried,
     pub limits: Limits,
     pub working_directory: PathBuf,
-    /// The corpus, if the sweep is a search.
+    /// The corpus, if the sweep is a search or has one.
     pub corpus: Option<Vec<Record>>,
 }
 
@@ -41,8 +45,8 @@ pub enum Report {
         /// Whether an earlier connection has brought the assignment.
         is_assigned: bool,
     },
-    /// The result of the test with this number. Its archive has the store of the test, if its run was kept.
-    Result(usize, Box<TestLine>),
+    /// The result of a test. Its archive has the store of the test, if its run was kept.
+    Result(Box<TestLine>),
     /// Nothing has happened for a while. This keeps proxies from closing the connection.
     Alive,
     /// The pod runs no more tests. If it failed, the tuple has the fields of its `HarnessError`.

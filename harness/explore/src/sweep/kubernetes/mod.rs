@@ -6,13 +6,14 @@
 //! A pod goes on without the controller, and exits only when its results are in that directory. Logs could
 //! not carry them: they are rotated, and vanish with the pod.
 //!
-//! A part is the share of the tests that one pod runs. Input files also pass through `kubectl exec`, because
+//! A part is the shard of the sweep that one pod runs. Input files also pass through `kubectl exec`, because
 //! a ConfigMap holds only 1 MiB.
 
 mod controller;
 mod inputs;
 mod manifest;
 mod messages;
+mod other_runs;
 pub mod pod;
 mod received_run;
 mod status;

@@ -11,11 +11,10 @@ use super::messages::{self, Report};
 use crate::Listener;
 use crate::sweep::plan::Specs;
 use crate::sweep::results::{self, ResultsFile, TestLine};
-use crate::sweep::{Guidance, Limits, NumberedTest, Sweep, kept_runs};
+use crate::sweep::{Guidance, Limits, Sweep};
 use cluster::HarnessError;
-use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::env;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Write};
@@ -82,38 +81,27 @@ impl Assignment {
             .map_err(|error| HarnessError::new(format!("enter {}", working_directory.display()), error))?;
         Ok(Some(assignment))
     }
-
-    /// Returns the arguments of its tests without their seeds.
-    pub fn combinations(&self) -> BTreeSet<Vec<String>> {
-        self.tests.iter().map(|(_, test)| results::combination(test).to_vec()).collect()
-    }
 }
 
 impl Part {
-    /// Creates the part for an assignment, whose combinations are the tests in `specs`.
+    /// Creates the part for an assignment. `specs` has the tests of the combinations of its plan, and
+    /// `added_specs` those that it may add.
     ///
     /// # Errors
     /// If the results cannot be written.
-    pub fn new(directory: &Path, assignment: Assignment, specs: Specs) -> Result<Part, HarnessError> {
-        let Assignment { tests, first_added, max_anomalies, limits, corpus, .. } = assignment;
-        let added = tests.iter().filter(|(number, _)| *number >= first_added);
-        let added: BTreeSet<&[String]> = added.map(|(_, test)| results::combination(test)).collect();
-        let (added_specs, specs): (Specs, Specs) =
-            specs.into_iter().partition(|(words, _)| added.contains(words.as_slice()));
-        let sweep = Sweep {
-            scenarios: Default::default(),
-            plan: None,
-            added_specs,
-            first_added,
-            known: Default::default(),
-            directory: directory.to_owned(),
-            file: ResultsFile::open(directory)?,
-            left: tests.into_iter().map(|(number, words)| NumberedTest { number, words }).collect(),
-            specs,
-            max_anomalies,
-            first_seeds: Mutex::default(),
-            guidance: corpus.map(|records| Guidance::new(records, Default::default())),
-        };
+    pub fn new(
+        directory: &Path,
+        assignment: Assignment,
+        specs: Specs,
+        added_specs: Specs,
+    ) -> Result<Part, HarnessError> {
+        let Assignment { plan, tests, earlier, tried, limits, corpus, .. } = assignment;
+        let file = ResultsFile::open(directory)?;
+        earlier.iter().try_for_each(|line| file.add(line))?;
+        drop(file);
+
+        let mut sweep = Sweep::with_tests(directory.to_owned(), &plan, tests, specs, added_specs, tried)?;
+        sweep.guidance = corpus.map(|records| Guidance::new(records, Default::default()));
         Ok(Part { sweep, limits })
     }
 
@@ -181,8 +169,8 @@ pub fn connect(directory: &Path, input: &mut impl BufRead, output: &mut impl Wri
         messages::write_at_once(&directory.join(ASSIGNMENT), &assignment)?;
     }
 
-    let mut wanted: BTreeMap<Vec<String>, usize> =
-        assignment.tests.into_iter().map(|(number, test)| (test, number)).collect();
+    let of_seeds: BTreeSet<Vec<String>> = assignment.tests.into_iter().collect();
+    let earlier: BTreeSet<Vec<String>> = assignment.earlier.into_iter().map(|line| line.test).collect();
     let file = OpenOptions::new().read(true).append(true).create(true).open(directory.join(results::FILE))?;
     let mut results = BufReader::new(file);
     let mut line = Vec::new();
@@ -192,10 +180,14 @@ pub fn connect(directory: &Path, input: &mut impl BufRead, output: &mut impl Wri
         let end = read::<Report>(&directory.join(END));
         while results.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
             let result: TestLine = serde_json::from_slice(&std::mem::take(&mut line))?;
-            if let Some(number) = wanted.remove(&result.test) {
-                let pack = || pack_store(&kept_runs::store_of(directory, number));
-                let store = result.run.is_some().then(pack).transpose()?;
-                messages::send(output, &Report::Result(number, Box::new(result)), store.as_ref())?;
+            let is_wanted = if result.is_of_seed() {
+                of_seeds.contains(&result.test)
+            } else {
+                !earlier.contains(&result.test)
+            };
+            if is_wanted {
+                let store = result.run.as_deref().map(pack_store).transpose()?;
+                messages::send(output, &Report::Result(Box::new(result)), store.as_ref())?;
             }
         }
 
@@ -214,6 +206,8 @@ pub fn connect(directory: &Path, input: &mut impl BufRead, output: &mut impl Wri
     }
 }
 
-fn pack_store(store: &Path) -> io::Result<File> {
+/// Packs the store of a run, which lies two levels above it.
+fn pack_store(run: &Path) -> io::Result<File> {
+    let store = run.ancestors().nth(2).unwrap_or(run);
     messages::pack(store, [PathBuf::from(store)])
 }
