@@ -97,7 +97,9 @@ impl Part {
     ) -> Result<Part, HarnessError> {
         let Assignment { plan, tests, earlier, tried, limits, corpus, .. } = assignment;
         let file = ResultsFile::open(directory)?;
-        earlier.iter().try_for_each(|line| file.add(line))?;
+        for line in &earlier {
+            file.add(line)?;
+        }
         drop(file);
 
         let mut sweep = Sweep::with_tests(directory.to_owned(), &plan, tests, specs, added_specs, tried)?;
