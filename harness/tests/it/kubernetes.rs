@@ -172,6 +172,16 @@ fn soak_a_definition_runs_in_pods_with_its_files_and_passwords() {
         assert!(!fs::read_to_string(file.unwrap().path()).unwrap_or_default().contains("sesame"));
     }
 
+    let options = "--kubernetes with-python:1 --parts 2 --time-budget 90s --no-shrink --set password=sesame";
+    let patch =
+        json!({"spec": {"containers": [{"name": "tribunal", "securityContext": {"privileged": true}}]}});
+    fs::write(cluster.path("project/privileged.json"), patch.to_string()).unwrap();
+    let whole = cluster.run(&format!("sweep kv/kv.toml --on sim --pod privileged.json {options}"), "whole");
+    assert!(whole.out.contains(" 0 errors\n"), "{}", whole.transcript());
+    assert!(
+        cluster.lines("whole").iter().any(|line| line["classic"].is_string() || line["is_added"] == true)
+    );
+
     // Virtual time needs no privileges. The run is shrunk and repeated here without a question.
     cluster.kubectl("label namespace default pod-security.kubernetes.io/enforce=baseline");
     assert_eq!(cluster.run("init --example maelstrom nodes", "unused").code, Some(0));
@@ -236,6 +246,9 @@ fn a_dry_run_prints_the_manifest_without_passwords_and_creates_nothing() {
         serde_json::from_str::<Value>(&ended.out).unwrap()["items"].clone()
     };
     let container = |items: &Value| items[0]["spec"]["template"]["spec"]["containers"][0].clone();
+    let of_servers = container(&manifest("sweep etcd --on sim --kubernetes example/image:1 --dry-run"));
+    assert_eq!(of_servers["securityContext"]["runAsUser"], 0);
+
     let items = manifest("sweep raft --kubernetes example/image:1 --parts 3.0 --jobs 2 --dry-run");
     assert_eq!(
         (&items[0]["spec"]["completions"], &items[0]["spec"]["completionMode"], &items[1]),

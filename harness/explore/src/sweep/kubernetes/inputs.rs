@@ -157,6 +157,8 @@ impl Inputs {
             }
         }
 
+        // Only the system says which simulator `--on sim` means.
+        spec.on = spec.on.for_system_named(&spec.system);
         self.rights = self.rights.max(rights(&spec));
         self.memory_mib = self.memory_mib.max(memory_mib(spec.on.properties()));
         Ok(())
