@@ -1,5 +1,5 @@
-//! Ends sandboxes whose result nobody awaits any more. A thread that spins keeps its supervisor for seconds,
-//! in which the caller of the sandbox could not keep a deadline.
+//! Ends sandboxes whose result is no longer needed. A thread that spins blocks its supervisor for seconds, so
+//! the caller of the sandbox would miss its deadline.
 
 use std::sync::atomic::AtomicBool;
 
