@@ -3,6 +3,7 @@
 use super::{RunResult, Silent, Simulated, Test};
 use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
+use linux::virtual_time::abandon_on;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicBool;
 
@@ -48,6 +49,7 @@ impl<'e> Executor<'e> {
         if !test.spec.on.properties().runs_without_files {
             return None;
         }
-        catch_unwind(AssertUnwindSafe(|| test.simulate(self.stop))).ok()?.ok()
+        let simulated = abandon_on(self.stop, || catch_unwind(AssertUnwindSafe(|| test.simulate(self.stop))));
+        simulated.ok()?.ok()
     }
 }
